@@ -15,7 +15,9 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import type { Health } from "../check/Health.ts"
-import * as Records from "./Records.ts"
+import type { KeyAndRule, PreCommitRecord, PrimaryKey, TakenRecord } from "./ChangeRecord.ts"
+import { keyText, rowsOf } from "./ChangeRecord.ts"
+import type { Records } from "./Records.ts"
 
 /**
  * The pause after a delete of pre-commit records, in milliseconds, so that many transactions share the next delete.
@@ -27,20 +29,19 @@ const deletePause = 20
 const capacity = 2000
 
 export interface AppliedRecords {
-  readonly has: (record: Records.TakenRecord) => boolean
-  readonly remember: (records: ReadonlyArray<Records.PrimaryKey>) => void
+  readonly has: (record: TakenRecord) => boolean
+  readonly remember: (records: ReadonlyArray<PrimaryKey>) => void
   /** Deletes records in the background, also if another process has leased them by then. */
-  readonly deleteLater: (records: ReadonlyArray<Records.KeyAndRule | Records.PreCommitRecord>) => Effect.Effect<unknown>
+  readonly deleteLater: (records: ReadonlyArray<KeyAndRule | PreCommitRecord>) => Effect.Effect<unknown>
 }
 
 const preCommitKey = (id: string, rule: string, rows: ReadonlyArray<string>) => `${id} ${rule} ${rows}`
 
-const isPreCommit = (record: Records.KeyAndRule | Records.PreCommitRecord): record is Records.PreCommitRecord =>
-  "data" in record
+const isPreCommit = (record: KeyAndRule | PreCommitRecord): record is PreCommitRecord => "data" in record
 
 /** Starts the fiber that sends the deletes, one at a time. The last delete is sent when the scope closes. */
 export const make = Effect.fnUntraced(function* (
-  records: () => Records.Records,
+  records: () => Records,
   health: Health
 ): Effect.fn.Return<AppliedRecords, never, Scope.Scope> {
   const recent = new Lru<string, true>(capacity)
@@ -48,7 +49,7 @@ export const make = Effect.fnUntraced(function* (
    * The records to delete. A pre-commit record counts as applied only while it is here, since another record may get
    * its id after a failover. Any other record is found in `recent`.
    */
-  const undeleted = new Map<string, Records.KeyAndRule | Records.PreCommitRecord>()
+  const undeleted = new Map<string, KeyAndRule | PreCommitRecord>()
   const hasUndeleted = yield* Latch.make(false)
   let hasFailed = false
 
@@ -73,17 +74,16 @@ export const make = Effect.fnUntraced(function* (
 
   return {
     has: (record) =>
-      recent.get(Records.keyText(record)) ??
+      recent.get(keyText(record)) ??
       (undeleted.size > 0 && undeleted.has(preCommitKey(record.id, record.rule, record.rows))),
     remember: (applied) => {
-      for (const record of applied) recent.set(Records.keyText(record), true)
+      for (const record of applied) recent.set(keyText(record), true)
     },
     deleteLater: (applied) =>
       Effect.suspend(() => {
         for (const record of applied) {
-          if (isPreCommit(record))
-            undeleted.set(preCommitKey(record.id, record.rule, Records.rowsOf(record.data)), record)
-          else undeleted.set(Records.keyText(record), { id: record.id, noted: record.noted, rule: record.rule })
+          if (isPreCommit(record)) undeleted.set(preCommitKey(record.id, record.rule, rowsOf(record.data)), record)
+          else undeleted.set(keyText(record), { id: record.id, noted: record.noted, rule: record.rule })
         }
         return applied.length === 0 ? Effect.void : hasUndeleted.open
       })

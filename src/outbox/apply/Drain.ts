@@ -31,12 +31,6 @@ const retryDelay = 200
 const shortestPause = 20
 
 /**
- * A sweep is a poll from the start of the queues. It finds records that no cursor expects, such as those of a restored
- * dump. These are the pause after a sweep, and the longest one after another poll has failed, in milliseconds.
- */
-const [sweepInterval, sweepRetry] = [60_000, 5000]
-
-/**
  * Once records have waited so many milliseconds for the cache, even a few are taken lane by lane. The cache of only one
  * rule may hang, and the fibers of the others then take their records when the leases have ended.
  */
@@ -44,6 +38,42 @@ const slowCacheMillis = 100
 
 /** For how many milliseconds at most a poll leaves the records that it has found to their writers. */
 const longestGrace = 400
+
+/** The pause after a sweep, and the longest one after another poll has failed, in milliseconds. */
+const [sweepInterval, sweepRetry] = [60_000, 5000]
+
+/**
+ * Says which polls are **sweeps**. A sweep starts at the beginning of the queues, and so finds records that no cursor
+ * expects, such as those of a restored dump.
+ */
+class SweepSchedule {
+  #dueAt = -Infinity
+  /** How many sweeps in a row have failed while the other polls have worked. */
+  #failures = 0
+
+  /** Whether the poll that begins now is a sweep. */
+  begin(now: number): boolean {
+    if (now < this.#dueAt) return false
+    this.#dueAt = now + sweepInterval
+    return true
+  }
+
+  onSweepSucceeded(): void {
+    this.#failures = 0
+  }
+
+  /** A sweep that is too slow must leave time for the other polls: as long as it took, doubled with each attempt. */
+  onSweepFailed(now: number, duration: number): void {
+    this.#dueAt = Math.min(this.#dueAt, now + (2 * retryDelay + duration * 2 ** this.#failures))
+    this.#failures = Math.min(this.#failures + 1, 16)
+  }
+
+  /** The sweep is brought forward, since the next answer may come from a server whose transactions have other ids. */
+  onPollFailed(now: number): void {
+    this.#dueAt = Math.min(this.#dueAt, now + sweepRetry)
+    this.#failures = 0
+  }
+}
 
 export interface Settings {
   readonly lanes: Lanes
@@ -71,10 +101,8 @@ export const make = Effect.fnUntraced(function* ({
   const [wake, hasWaitingRecords] = [yield* Latch.make(false), yield* Latch.make(false)]
   const workers = new Map<Lane, Fiber.Fiber<unknown>>()
   const busy = new Set<Lane>()
-  let hasMore = false
-  let nextSweep = -Infinity
-  /** How many sweeps in a row have failed while the other polls have worked. */
-  let failedSweeps = 0
+  const sweeps = new SweepSchedule()
+  let hasFullBatch = false
   const onFailure = (cause: Cause.Cause<unknown>) =>
     health.failed("a poll for changes has failed, and will be retried", cause)
 
@@ -97,35 +125,32 @@ export const make = Effect.fnUntraced(function* ({
    */
   const work = (found: PendingLane) =>
     Effect.gen(function* () {
-      let worked = yield* batches.ofLane(found)
+      let batch = yield* batches.applyLane(found)
       // `isBlocked`: some records had to wait for those of an earlier rule. `isFull`: more records probably wait.
-      if (worked.isBlocked && !(worked.isFull && worked.hasProgressed)) {
+      if (batch.isBlocked && !(batch.isFull && batch.hasProgressed)) {
         yield* afterEarlier(found.lane)
-        worked = yield* batches.ofLane(found)
+        batch = yield* batches.applyLane(found)
       }
-      if (worked.hasPostponed && !worked.hasProgressed) yield* Effect.sleep(retryDelay)
-      return worked.hasProgressed && worked.isFull
+      if (batch.hasPostponed && !batch.hasProgressed) yield* Effect.sleep(retryDelay)
+      return batch.hasProgressed && batch.isFull
     }).pipe(
       Effect.catchCause((cause) => Effect.as(Effect.andThen(onFailure(cause), Effect.sleep(retryDelay)), false)),
       Effect.flatMap((wasFull) => {
         busy.delete(found.lane)
-        hasMore ||= wasFull
+        hasFullBatch ||= wasFull
         return wasFull ? wake.open : Effect.void
       })
     )
 
   /**
-   * Takes the records of all lanes at once, when they are few, and applies them in the background. `since` and `before`
-   * bound their transaction ids. It gives the lanes that still have records. The loop waits for the query, so that it
-   * sends no more queries than the database answers.
+   * Takes the few records of the transaction ids from `since` to below `before`, and applies them in the background. It
+   * gives the lanes that still have records, even ones that only wait for a database replica. The loop waits for the
+   * query, so that it sends no more queries than the database answers.
    */
   const take = Effect.fnUntraced(function* (since: number, before: number, isLeased: boolean) {
-    // `awaitsReplicas` makes `rest` include the records that have been applied once, but stay in the table to be
-    // applied again when a PostgreSQL replica has caught up.
     const { rest, taken } = yield* lanes.take({ since, before, isLeased, awaitsReplicas: true })
-    // `ofPeek` applies the taken records and deletes them. Leased records are deleted at once, since their writers wait
-    // for that. Its second argument lets the delete of unleased records come later.
-    if (taken.length > 0) yield* Fibers.forkScoped(Effect.catchCause(batches.ofPeek(taken, !isLeased), onFailure))
+    // Only the delete of unleased records may come later, since writers wait for that of leased ones.
+    if (taken.length > 0) yield* Fibers.forkScoped(Effect.catchCause(batches.applyTaken(taken, !isLeased), onFailure))
     return rest?.found ?? []
   })
 
@@ -142,10 +167,10 @@ export const make = Effect.fnUntraced(function* ({
     // first record's transaction id) may be higher if the record comes from another server's dump.
     const before = found.some(({ position }) => position >= next) ? Cursor.maxXid : next
     yield* RealTime.sleep(Math.min(2 * pollMillis, longestGrace))
-    // After a quick poll, the database is not slow, so one query leases all records.
-    if (pollMillis < timeLimits.leasingPoll) return yield* Effect.asVoid(take(0, before, true))
-    const rest = yield* take(0, before, false)
-    if (rest.length > 0) yield* take(Math.min(...rest.map(({ position }) => position)), before, true)
+    // The lower bound only narrows the cursors further, so 0 takes all that they cover.
+    if (pollMillis < timeLimits.leasingPoll) return yield* Effect.asVoid(take(0, before, /* isLeased */ true))
+    const rest = yield* take(0, before, /* isLeased */ false)
+    if (rest.length > 0) yield* take(Math.min(...rest.map(({ position }) => position)), before, /* isLeased */ true)
   })
 
   const poll = Effect.fnUntraced(function* (isSweep: boolean) {
@@ -153,7 +178,7 @@ export const make = Effect.fnUntraced(function* ({
     const result = yield* isSweep ? lanes.sweep : lanes.poll
     // `found` has the lanes with records. `needsPerLane` says that the records are many, or that some are postponed.
     const { found, isPartial, needsPerLane } = result
-    if (isSweep) failedSweeps = 0
+    if (isSweep) sweeps.onSweepSucceeded()
     if (found.length > 0 && !needsPerLane && !batches.hasWaited(slowCacheMillis)) {
       yield* Effect.catchCause(takeAll(result, RealTime.now() - askedAt), onFailure)
     } else {
@@ -164,12 +189,13 @@ export const make = Effect.fnUntraced(function* ({
     }
     const ages = new Map<string, number>()
     for (const { age, lane } of found) ages.set(lane.rule, Math.max(age, ages.get(lane.rule) ?? 0))
-    // A partial poll has skipped older records, which may be waiting, so it does not count for the health gauge.
+    // If no sweep has succeeded, polls may be partial: they see only recent records, and so do not count for health.
     if (!isPartial) yield* health.polled(ages)
     if (found.length > 0 || isPartial) yield* hasWaitingRecords.open
   })
 
-  const pause =
+  /** Ends the pause between two polls early: at a wake-up, or after `retryDelay` if records are known to wait. */
+  const endOfPause =
     pollInterval > retryDelay
       ? Effect.race(wake.await, Effect.andThen(hasWaitingRecords.await, Effect.sleep(retryDelay)))
       : wake.await
@@ -177,22 +203,18 @@ export const make = Effect.fnUntraced(function* ({
   const run = Effect.gen(function* () {
     while (true) {
       yield* Effect.andThen(wake.close, hasWaitingRecords.close)
-      hasMore = false
+      hasFullBatch = false
       const began = Fibers.now(clock)
-      const isSweep = began >= nextSweep
-      if (isSweep) nextSweep = began + sweepInterval
+      const isSweep = sweeps.begin(began)
       yield* Effect.catchCause(poll(isSweep), (cause) => {
         const now = Fibers.now(clock)
-        // A sweep that is too slow must leave time for the other polls, and more with each attempt. Any other failure
-        // brings the sweep forward, since the next answer may come from a server whose transactions have other ids.
-        const wait = isSweep ? 2 * retryDelay + (now - began) * 2 ** failedSweeps : sweepRetry
-        nextSweep = Math.min(nextSweep, now + wait)
-        failedSweeps = isSweep ? Math.min(failedSweeps + 1, 16) : 0
+        if (isSweep) sweeps.onSweepFailed(now, now - began)
+        else sweeps.onPollFailed(now)
         return Effect.all([onFailure(cause), Effect.sleep(retryDelay), hasWaitingRecords.open])
       })
-      yield* Effect.timeoutOption(pause, pollInterval)
+      yield* Effect.timeoutOption(endOfPause, pollInterval)
       const rest = began + Math.min(shortestPause, pollInterval) - Fibers.now(clock)
-      if (!hasMore && rest > 0) yield* Effect.sleep(rest)
+      if (!hasFullBatch && rest > 0) yield* Effect.sleep(rest)
     }
   })
   return { run, wake: wake.open, requestRetry: hasWaitingRecords.open }

@@ -12,7 +12,8 @@
 import * as Effect from "effect/Effect"
 import type { Query, QueryError } from "../../tables/connection/Session.ts"
 import { type CatalogWatch, derived } from "../check/CatalogWatch.ts"
-import type { FencedWrite, Records } from "./Records.ts"
+import type { FencedWrite } from "./QueryGuards.ts"
+import type { Records } from "./Records.ts"
 
 /**
  * Fences the writes of `records`: each leaves out other caches' queues, and is repeated if the epoch has changed. A

@@ -7,7 +7,7 @@
 import * as Effect from "effect/Effect"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import { timeLimits } from "../../tables/connection/TimeLimits.ts"
-import * as Records from "./Records.ts"
+import { keyText, type PrimaryKey } from "./ChangeRecord.ts"
 
 /** A lease is the set of callbacks that wake its waiters when it ends. */
 type Lease = Set<() => void>
@@ -20,10 +20,10 @@ export class LocalLeases {
    * `apply` ends or calls `release`.
    */
   hold<A, E>(
-    records: ReadonlyArray<Records.PrimaryKey>,
+    records: ReadonlyArray<PrimaryKey>,
     apply: (release: () => void) => Effect.Effect<A, E>
   ): Effect.Effect<A, E> {
-    const [names, deadline] = [records.map(Records.keyText), RealTime.now() + timeLimits.localLease]
+    const [names, deadline] = [records.map(keyText), RealTime.now() + timeLimits.localLease]
     const own: Lease = new Set()
     const release = () => {
       for (const name of names) if (this.#leases.get(name) === own) this.#leases.delete(name)

@@ -19,8 +19,8 @@ import * as Names from "../declare/Names.ts"
 import { tooMany } from "../install/RuleFunction.ts"
 import type { AppliedRecords } from "./AppliedRecords.ts"
 import { type Change, inOrder, type Outcome, prepare, type Target } from "./Apply.ts"
+import { type PreCommitRecord, rowsOf } from "./ChangeRecord.ts"
 import * as ClientAddress from "./ClientAddress.ts"
-import * as Records from "./Records.ts"
 import * as StuckRecords from "./StuckRecords.ts"
 
 export interface Settings {
@@ -47,7 +47,7 @@ export interface Settings {
 type ListItem = readonly [rule: string, id: string, data: unknown]
 
 interface OwnChange extends Change {
-  readonly records: ReadonlyArray<{ readonly key: Records.PreCommitRecord; readonly rows: ReadonlyArray<string> }>
+  readonly records: ReadonlyArray<{ readonly key: PreCommitRecord; readonly rows: ReadonlyArray<string> }>
 }
 
 /** An outbox layer that takes part in the query which reads a transaction's list of records before its commit. */
@@ -109,7 +109,7 @@ const changesOf = (list: string, targets: ReadonlyArray<Target>): ReadonlyArray<
   const listed: ReadonlyArray<ListItem> = JSON.parse(`[${list.slice(list.indexOf(",") + 1)}]`)
   return targets.flatMap((target) => {
     const records = listed.flatMap(([rule, id, data]) =>
-      rule === target.rule.name ? [{ key: { id, rule, data }, rows: Records.rowsOf(data) }] : []
+      rule === target.rule.name ? [{ key: { id, rule, data }, rows: rowsOf(data) }] : []
     )
     return records.length === 0 ? [] : [{ target, records, rows: records.flatMap(({ rows }) => rows) }]
   })

@@ -1,7 +1,14 @@
 /**
- * The function in the database that runs the queries by which `Outbox.layer` reads and deletes the triggers' records of
- * changed rows. Planning is most of their cost, and a session keeps the plans of a function, also behind a pooler that
- * loses prepared statements. The layer works without it too.
+ * The function in the database that runs the most frequent queries of `Outbox.layer` on the triggers' records of
+ * changed rows: `poll`, `wait` and `lease` read records, and `remove` deletes them. Planning is most of their cost, and
+ * a session keeps the plans of a function, also behind a pooler that loses prepared statements. The layer works without
+ * it too. The function takes a query's parameters, padded to four, and then its name.
+ *
+ * Only the cache that owns a queue of records may delete them, and the database's **epoch** grows when an owner
+ * changes. The caller adds that check, the **fence**, around the call. Under the epoch 7, a delete is in short:
+ *
+ *     select ghostdb_queries_HASH(case ghostdb_epoch() when '7' then $1 else '[]' end, $2, $3, $4, 'remove') as answer,
+ *       ghostdb_epoch() as epoch
  */
 import * as Effect from "effect/Effect"
 import * as Sha256 from "../../core/model/Sha256.ts"
@@ -13,8 +20,8 @@ import type { Installation } from "../check/Installation.ts"
 import * as Names from "../declare/Names.ts"
 import * as FrequentQueries from "./FrequentQueries.ts"
 import * as Peek from "./Peek.ts"
+import type { Fence } from "./QueryGuards.ts"
 
-/** The function takes the parameters of a query, and then its name. */
 const signature = "(text, text, text, text, text)"
 
 /**
@@ -22,16 +29,15 @@ const signature = "(text, text, text, text, text)"
  * with its caller's rights. Its settings keep a plan that was made for an empty table from scanning a backlog.
  */
 const definitionIn = (schema: string) => {
-  // The most general variant of the queries: it allows for open transactions at the last read (`hasOpen`).
-  // `coarseVersion` is an expression whose value changes with a migration of the outbox or a restart of the server.
-  const form = {
+  // The most general variant of the queries, which also looks at transactions that were open at the last read.
+  const variant = {
     schema,
-    coarseVersion: CatalogVersions.coarseWithStartTime(schema, true),
+    coarseVersion: CatalogVersions.coarseWithStartTime(schema, /* hasStartTime */ true),
     hasOpen: true,
     limit: Peek.maxRecords
   }
   const branches = Object.entries(FrequentQueries.texts).map(([name, textOf]) => {
-    const [usual, repeatable] = [false, true].map((isRepeatableRead) => textOf({ ...form, isRepeatableRead }))
+    const [usual, repeatable] = [false, true].map((isRepeatableRead) => textOf({ ...variant, isRepeatableRead }))
     const isSpecial = `$5 = '${name}' and current_setting('transaction_isolation') = 'repeatable read'`
     const special = usual === repeatable ? "" : `\n  when ${isSpecial} then\n    ${repeatable} into answer;`
     return `${special}\n  when $5 = '${name}' then\n    ${usual} into answer;`
@@ -42,8 +48,8 @@ const definitionIn = (schema: string) => {
 }
 
 /**
- * The function's name has a hash of its definition, so that each release calls its own. The default schemas share a
- * name, since a migration chooses between them only when it runs.
+ * The function's name has a hash of its definition, so that each release calls its own. It is the same in the default
+ * schemas `ghostdb` and `public`, since a migration chooses between them only when it runs.
  */
 const nameIn = (schema: string) =>
   Names.queryFunctionPrefix +
@@ -62,18 +68,14 @@ export const create = (schema: string): string => {
   end if;`
 }
 
-/**
- * Runs a frequent query by the function, or else by `sendText`. `fence` has the SQL that keeps it from deleting records
- * of a queue that has passed to another cache: a further result column, and an expression that then empties `$1`.
- */
+/** Runs a frequent query by the function, or else by `sendText`. */
 export type Run = <Row>(
   query: FrequentQueries.Name,
   parameters: ReadonlyArray<string>,
-  fence: FrequentQueries.Fence,
+  fence: Fence,
   sendText: () => Query<ReadonlyArray<Row>>
 ) => Query<ReadonlyArray<Row>>
 
-/** The function's result. `epoch` is the number that grows whenever a queue of records passes to another cache. */
 interface Answer {
   readonly answer: string
   readonly epoch?: string

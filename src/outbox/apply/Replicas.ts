@@ -10,7 +10,8 @@ import * as Fibers from "../../core/runtime/Fibers.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
 import { timeLimits } from "../../tables/connection/TimeLimits.ts"
 import type { Health } from "../check/Health.ts"
-import { keyText, type PrimaryKey, type Records } from "./Records.ts"
+import { keyText, type PrimaryKey } from "./ChangeRecord.ts"
+import type { Records } from "./Records.ts"
 
 /**
  * Asks the replicas which of these records they have. The resulting function gives a record one digit for each replica:

@@ -28,6 +28,11 @@ export interface Settings extends CatchUp.Settings {
   readonly stuck: StuckRecords
 }
 
+/**
+ * The waits that the package's registry of outboxes offers to writers. `all` covers all that has been committed.
+ * `fromNow()` is made before a write, and covers the transactions that begin later. `forWrite` and `forStatements`
+ * choose a wait for one write. `warn` is the layer's throttled log.
+ */
 export interface WriterWaits extends Pick<Outboxes.Outbox, "all" | "fromNow" | "forWrite" | "forStatements" | "warn"> {
   /** The wait for the transactions from this id on. */
   readonly waitFrom: (xid: number) => Outboxes.WriteWait
@@ -38,7 +43,7 @@ export const make = Effect.fnUntraced(function* (
 ): Effect.fn.Return<WriterWaits, never, Scope.Scope> {
   const { health, lanes, query, requestRetry, stuck, watch } = settings
 
-  // `requestRetry` tells the background poll that records are left for it.
+  /** Leaves the records to the background poll. */
   const giveUp = (reason: string, log: Effect.Effect<void>) => Effect.as(Effect.andThen(log, requestRetry), reason)
   const execute = (waitsForAll: boolean) => {
     // A wait for all transactions, as by `Outbox.awaitApplied`, also asks the database whether the stuck records are
@@ -51,40 +56,35 @@ export const make = Effect.fnUntraced(function* (
         giveUp(Runs.queryFailed, health.failed(message, cause))
       )
   }
-  /** `all` schedules the runs that cover every transaction, and `recent` those that cover the ids from a given one. */
-  const all = yield* Runs.make({ concurrency: 1, mayOvertake: () => false, execute: execute(true) })
+  /** The schedulers of the runs that cover every transaction, and of those that cover the ids from a given one on. */
+  const fullRuns = yield* Runs.make({ concurrency: 1, mayOvertake: () => false, execute: execute(true) })
   // A further run may start beside slow ones (`mayOvertake`), unless its query would have to queue for a connection.
-  const recent = yield* Runs.make({ concurrency, mayOvertake: () => !query.isFull(), execute: execute(false) })
+  const recentRuns = yield* Runs.make({ concurrency, mayOvertake: () => !query.isFull(), execute: execute(false) })
 
-  /**
-   * The wait for the transactions from the id `since` on.
-   *
-   * - `wait` joins a run, and then restarts each `NearCache.together` of the process. The reads in such a block share
-   *   one check for writes, and would miss this write unless they check again.
-   * - `withoutRestart` only joins the run. Its caller knows the writer's fiber, and restarts just that fiber's block.
-   * - `onUnapplied` is called if the write returns although its run gave up. It marks as stuck what the run has left:
-   *   the records with transaction ids from `since` to below `next`, of the `rules` (each watches one table). `next`
-   *   and `rules` are unknown if the database has never answered the run.
-   */
+  /** The wait for the transactions from the id `since` on. */
   const waitOf = (join: Runs.Join, since: number): Outboxes.WriteWait => {
     let joined: CatchUp.Run | undefined
     const withoutRestart = join(since, (run) => {
       joined = run
     })
     return {
+      // A group of reads (`NearCache.together`) asks only once what has been written. It must ask again, or restart, to
+      // see this write. A caller that knows the writer's own group uses `withoutRestart`, and restarts only that.
       wait: Effect.map(withoutRestart, (reason) => {
         ReadGroups.restartAll()
         return reason
       }),
       withoutRestart,
+      // The write returns although its run gave up. What the run has left is stuck: everything, if it got no answer.
       onUnapplied: () =>
         stuck.add({ since: joined?.since ?? since, before: joined?.unapplied?.next }, joined?.unapplied?.rules)
     }
   }
-  const waitFrom = (xid: number) => waitOf(recent, xid)
-  // A write that has not begun will get a transaction id of at least `horizon()`. One that has begun may have any id.
-  const forWrite = (hasBegun: boolean) => (hasBegun ? waitOf(all, 0) : waitFrom(lanes.horizon()))
-  const fromNow = () => forWrite(false).wait
+  const waitFrom = (xid: number) => waitOf(recentRuns, xid)
+  // `lanes` searches for records, and `horizon()` is the next transaction id that it has last seen. A write that has
+  // not begun will get at least that id. One that has begun may have any id.
+  const forWrite = (hasBegun: boolean) => (hasBegun ? waitOf(fullRuns, 0) : waitFrom(lanes.horizon()))
+  const fromNow = () => forWrite(/* hasBegun */ false).wait
   // `watch` holds what is known of the database's triggers and functions, and `check` verifies the triggers anew.
   const inspect = Effect.catchCause(watch.check, (cause) => health.failed("its triggers cannot be checked", cause))
   /**

@@ -123,7 +123,7 @@ describe("a batch", () => {
       health,
       records
     })
-    return { batches, deletes, driver, removals, settle: (...taken) => started(batches.ofPeek(taken, false)) }
+    return { batches, deletes, driver, removals, settle: (...taken) => started(batches.applyTaken(taken, false)) }
   })
 
   test("is not applied again, nor held up, while its delete runs", setUp, function* ({ deletes, removals, settle }) {
@@ -148,7 +148,7 @@ describe("a batch", () => {
     setUp,
     function* (fakes) {
       const { batches, deletes, driver, removals } = fakes
-      const settled = yield* started(batches.ofPeek([recordOf("1")], true))
+      const settled = yield* started(batches.applyTaken([recordOf("1")], true))
       driver.isShared = true
       yield* removals[0].answer()
       expect([settled, deletes.length]).toEqual([{}, 1])

@@ -35,9 +35,9 @@ const eventsOf = (answers: ReadonlyArray<Answer>, skipsUpdates = false) => {
   const settings = {
     lanes: { take, isBehind: () => false },
     batches: {
-      ofPeek: ({ length }: ReadonlyArray<unknown>) =>
+      applyTaken: ({ length }: ReadonlyArray<unknown>) =>
         event(length > 0 && "settle", { ...idle, ...Object(last).settled }),
-      ofLaneBefore: (_: unknown, before: number) => event(`lane ..${before}`, { ...idle, hasProgressed: true })
+      applyLaneBefore: (_: unknown, before: number) => event(`lane ..${before}`, { ...idle, hasProgressed: true })
     },
     requestRetry: event("retry", undefined),
     watch: { current: () => ({ ownerStatus: { unowned: [] } }) },
@@ -110,7 +110,7 @@ it.live("a writer whose run fails after a failover hides the tables for the reco
     const looks = [Effect.succeed({ taken: [], rest: { ...nothing, next: 5 } }), Effect.fail("no answer")]
     const { waitFrom } = yield* WriterWaits.make({
       lanes: { take: () => looks.shift() },
-      batches: { ofPeek: () => Effect.succeed(idle) },
+      batches: { applyTaken: () => Effect.succeed(idle) },
       requestRetry: Effect.void,
       watch: { current: () => ({ ownerStatus: { unowned: [] } }), check: Effect.void },
       health: { failed: () => Effect.void },

@@ -12,7 +12,7 @@ it.effect("a search of no lanes leaves a cursor from which a peek can start", ()
       lanes: [],
       rules: [],
       cursors: Search.start,
-      window: undefined
+      wanted: undefined
     }
     expect((yield* Search.searchPerLane(settings)).cursors.forPeek).toEqual({ from: 700, open: [] })
   })

@@ -30,8 +30,8 @@ const setUp = (pollInterval = 3_600_000) =>
         take: (window) => held(takes, window)
       },
       batches: {
-        ofLane: ({ lane }) => held(batches, lane),
-        ofPeek: (_, deletesLater) => held(peeks, { deletesLater }),
+        applyLane: ({ lane }) => held(batches, lane),
+        applyTaken: (_, deletesLater) => held(peeks, { deletesLater }),
         hasWaited: () => cache.isSlow
       },
       health: { polled: () => Effect.void, failed: () => Effect.void }
