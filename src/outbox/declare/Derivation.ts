@@ -9,8 +9,10 @@
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import type * as Fiber from "effect/Fiber"
 import type * as SqlClient from "effect/sql/SqlClient"
 import * as Audited from "../../cache/audit/Audited.ts"
+import type { Dependencies } from "../../cache/tags/Dependencies.ts"
 import * as DerivedRows from "../../cache/tags/DerivedRows.ts"
 import type { ClientContext } from "../../core/backend/ClientContext.ts"
 import { perOwner } from "../../core/model/perProcess.ts"
@@ -30,14 +32,13 @@ import * as Names from "./Names.ts"
 /** For each client, the functions by which its outboxes begin a derivation. */
 const outboxesOf = perOwner<ClientContext, Set<() => Derive.Finish>>("Outbox/derivations", () => new Set())
 
-/** A refusal says why derived rows cannot keep a result current. With these reasons, the tables are still known. */
+/**
+ * A refusal says why derived rows cannot keep a result current. The tables are still known if the load only reads a
+ * table that the outbox lacks, or one whose definition has just changed, or if it writes or locks rows.
+ */
 const refusalsWithKnownTables = ["unlisted", "changed", "writes", "locks"]
 
-/**
- * What an audit is told of a derivation: the outbox's `tables` that were read, the other tables (`unlisted`), SQL that
- * reads the clock (`time`), a column that was read although its changes are `ignored`, and why the statements may have
- * read further tables (`doubt`).
- */
+/** What an audit is told of a derivation. `doubt` says why the statements may have read further tables. */
 const foundOf = ({ ignored, refusal, rows, time, unlisted }: Derive.Derived): DerivedRows.Found => ({
   tables: [...new Set(rows.map(({ table }) => table))],
   unlisted: unlisted.filter((name) => !/^(?:pg_catalog|information_schema)\./.test(name)),
@@ -45,6 +46,28 @@ const foundOf = ({ ignored, refusal, rows, time, unlisted }: Derive.Derived): De
   ignored,
   doubt: refusal === undefined || refusalsWithKnownTables.includes(refusal.reason) ? undefined : refusal.message
 })
+
+/** Nothing is derived in a transaction, since `EXPLAIN` might wait for the very connection that it holds. */
+const isInTransaction = ({ refusal }: Recording) => refusal?.reason === "transaction"
+
+/** Leaves the audit what it needs of a load that has ended. `derived` runs only if the audit asks for it. */
+const showToAudit = (
+  load: Dependencies,
+  declared: ReadonlyArray<string>,
+  recording: Recording,
+  derived: Effect.Effect<ReadonlyArray<Derive.Derived>>
+) => {
+  const ask = Effect.map(derived, (answers) => answers.map(foundOf))
+  const hasStatements = recording.statements.length > 0
+  DerivedRows.seen.set(load, { declared, hasStatements, isInTransaction: isInTransaction(recording), ask })
+}
+
+/** Makes the running load depend on the derived rows, except those of the tables that it has declared as a whole. */
+const dependOn = (answers: ReadonlyArray<Derive.Derived>, wholeTables: ReadonlySet<string>) => {
+  // A change of a constraint invalidates no entry, so a table that the planner omits because of one counts as read.
+  const rows = answers.flatMap(({ omitted, rows }) => [...rows, ...omitted])
+  return DeclaredTable.reads(rows.filter(({ table }) => !wholeTables.has(table)))
+}
 
 /**
  * Runs a load while its statements are recorded. With `addsRows`, the load then depends on the derived rows. That flag
@@ -58,36 +81,71 @@ const observer: DerivedRows.Observer = (load, addsRows, effect) =>
     if (!isAudited && !(addsRows && load.holder.holdsTags)) return effect
     const [recording, finishers] = [new Recording([]), Array.from(outboxesOf(context), (begin) => begin())]
     return Effect.flatMap(Effect.exit(Observe.statements(load, recording, effect)), (exit) => {
-      const [{ statements }, declared] = [recording, [...(load.tables ?? [])]]
-      // Nothing is derived in a transaction, since `EXPLAIN` might wait for the very connection that it holds.
-      const isInTransaction = recording.refusal?.reason === "transaction"
-      // The tables that the load has declared as a whole need no tags for single rows.
-      const covered = new Set(load.wholeTables)
-      let all: ReadonlyArray<Derive.Derived> | undefined
+      const [{ statements }, declared, wholeTables] = [recording, [...(load.tables ?? [])], new Set(load.wholeTables)]
+      /** The derivation of each outbox, once it has run. The audit then reuses it. */
+      let known: ReadonlyArray<Derive.Derived> | undefined
       const derived = Effect.suspend(() =>
-        all === undefined ? Effect.forEach(finishers, (finish) => finish(statements, covered)) : Effect.succeed(all)
+        known === undefined
+          ? Effect.forEach(finishers, (finish) => finish(statements, wholeTables))
+          : Effect.succeed(known)
       )
-      const ask = Effect.map(derived, (all) => all.map(foundOf))
-      // The audit calls `ask` if it wants the derivation, which reuses the one below if that has run.
-      if (isAudited)
-        DerivedRows.seen.set(load, { declared, hasStatements: statements.length > 0, isInTransaction, ask })
+      if (isAudited) showToAudit(load, declared, recording, derived)
+      if (!addsRows || declared.length === 0) return exit
       // A `RequestResolver`'s batch has answered the load, and may have run with another caller's services. The rows
       // behind that answer are unknown, so the value is neither stored nor shared (`isUnguarded`).
-      if (addsRows && declared.length > 0 && recording.hasForeignAnswer) load.isUnguarded = true
-      const isInterrupted = Exit.hasInterrupts(exit)
-      if (!addsRows || declared.length === 0 || statements.length === 0 || isInTransaction || isInterrupted) return exit
+      if (recording.hasForeignAnswer) load.isUnguarded = true
+      if (statements.length === 0 || isInTransaction(recording) || Exit.hasInterrupts(exit)) return exit
       return Effect.flatMap(derived, (answers) => {
-        all = answers
-        // A change of a constraint invalidates no entry, so a table that the planner omits because of one counts as
-        // read.
-        const rows = answers.flatMap(({ omitted, rows }) => [...rows, ...omitted])
-        return Effect.andThen(DeclaredTable.reads(rows.filter(({ table }) => !covered.has(table))), exit)
+        known = answers
+        return Effect.andThen(dependOn(answers, wholeTables), exit)
       })
     })
   })
 
 /** PostgreSQL's catalog, on which the cached query plans rest, is read again after this many milliseconds. */
 const refreshInterval = 1000
+
+/**
+ * Makes the function that begins a load's derivation, and gives the function that finishes it. That one also keeps the
+ * deriver's copy of the catalog fresh. `reloadColumns` updates and gives the columns that the triggers record.
+ */
+const withFreshCatalog = (
+  deriver: Derive.Deriver,
+  cache: ClientContext,
+  run: (effect: Effect.Effect<void>) => Fiber.Fiber<void>,
+  reloadColumns: Options["columns"]
+) => {
+  let [hasCatalog, columnsText, refreshedAt] = [false, "", -Infinity]
+  let lastRefresh: Fiber.Fiber<void> | undefined
+  const refresh = () => {
+    refreshedAt = RealTime.now()
+    const text = JSON.stringify(Array.from(reloadColumns(), ([table, names]) => [table, ...names]))
+    // If the triggers record other columns than before, the statements on those tables are planned again.
+    if (text !== columnsText) deriver.checkPlans()
+    columnsText = text
+    const done = Effect.map(deriver.refresh, () => {
+      hasCatalog = true
+      // This only empties the deriver's list of changed definitions, which nothing here needs.
+      deriver.takeOutdated()
+    })
+    // The fiber outlives the request that starts it, so it must not inherit that request's async context.
+    return AsyncContext.outside(() => run(Effect.ignore(done)))
+  }
+  return (): Derive.Finish => {
+    const finish = deriver.begin()
+    return (statements, wholeTables) => {
+      // An audit always reads the catalog, since a test may have changed its schema a moment ago.
+      const isAudited = Audited.auditedOf(cache) !== undefined
+      const isDue = RealTime.now() - refreshedAt > refreshInterval && lastRefresh?.pollUnsafe() !== undefined
+      if (lastRefresh === undefined || isAudited || isDue) lastRefresh = refresh()
+      // Other loads wait only until the catalog has been read once.
+      if (hasCatalog && !isAudited) return finish(statements, wholeTables)
+      return Effect.andThen(RealTime.joinWithin(lastRefresh, isAudited ? timeLimits.audit : timeLimits.startup), () =>
+        finish(statements, wholeTables)
+      )
+    }
+  }
+}
 
 export interface Options {
   readonly cache: ClientContext
@@ -110,7 +168,7 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
   // Watches the client's statements from now on, since a `SET` before the first load may change what a query reads.
   if (sql !== undefined) yield* EffectSql.follow(sql)
   const run = Effect.runForkWith(yield* Effect.withTracerEnabled(Effect.context<never>(), false))
-  let [recorded, columnsText, refreshedAt] = [columns(), "", -Infinity]
+  let recorded = columns()
   const deriver = Derive.make({
     tables,
     columnsOf: (table) => recorded.get(table),
@@ -125,43 +183,10 @@ export const start = Effect.fnUntraced(function* ({ cache, columns, query, rules
   })
   // Lets the transactions of a pool that is wrapped in `Outbox.driver` learn which tables their statements may write.
   yield* deriver.followWrites
-  let hasCatalog = false
-  /** Starts to read the catalog in the background, and gives the fiber. */
-  const refresh = () => {
-    refreshedAt = RealTime.now()
+  const begin = withFreshCatalog(deriver, cache, run, () => {
     recorded = columns()
-    const now = JSON.stringify(Array.from(recorded, ([table, names]) => [table, ...names]))
-    // If the triggers record other columns than before, the statements on those tables are planned again.
-    if (now !== columnsText) deriver.checkPlans()
-    columnsText = now
-    const done = Effect.map(deriver.refresh, () => {
-      hasCatalog = true
-      // This only empties the deriver's list of changed definitions, which nothing here needs.
-      deriver.takeOutdated()
-    })
-    // The fiber outlives the request that starts it, so it must not inherit that request's async context.
-    return AsyncContext.outside(() => run(Effect.ignore(done)))
-  }
-  let lastRefresh: ReturnType<typeof refresh> | undefined
-  /**
-   * Is called when a load begins. It gives the function that derives the load's rows from its statements at the end.
-   */
-  const begin = (): Derive.Finish => {
-    const finish = deriver.begin()
-    return (statements, covered) => {
-      // An audit always reads the catalog, since a test may have changed its schema a moment ago.
-      const isAudited = Audited.auditedOf(cache) !== undefined
-      const isDue =
-        RealTime.now() - refreshedAt > refreshInterval &&
-        (lastRefresh === undefined || lastRefresh.pollUnsafe() !== undefined)
-      if (lastRefresh === undefined || isAudited || isDue) lastRefresh = refresh()
-      // Other loads wait only until the catalog has been read once.
-      if (hasCatalog && !isAudited) return finish(statements, covered)
-      return Effect.andThen(RealTime.joinWithin(lastRefresh, isAudited ? timeLimits.audit : timeLimits.startup), () =>
-        finish(statements, covered)
-      )
-    }
-  }
+    return recorded
+  })
   const all = outboxesOf(cache)
   yield* Effect.acquireRelease(
     Effect.sync(() => {

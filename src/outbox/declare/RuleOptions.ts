@@ -34,7 +34,8 @@ export type Columns = Readonly<Record<string, { readonly Type: unknown; readonly
 export type Row<C extends Columns> = { readonly [Name in keyof C]: C[Name]["Type"] }
 
 /**
- * A store with keys of the type `K`, or a cached function with the arguments `K`.
+ * A store with keys of the type `K`, or a cached function with the arguments `K`. Its member `bound` tells such a
+ * function from a plain one.
  *
  * @category models
  * @since 0.2.0
@@ -77,9 +78,10 @@ export interface RuleOptions<C extends Columns, K> {
   /** The tags that a change of the row expires. */
   readonly tags?: ((row: Row<C>) => ReadonlyArray<string>) | undefined
   /**
-   * The namespace in which the row's keys and tags are invalidated, or null for none. Without a namespace, the tags
-   * invalidate the entries of all namespaces, and the keys act like a `delete` outside any namespace: of the tenants'
-   * entries, they end only those that were loaded into a store without the option `namespace`.
+   * The namespace in which the row's keys and tags are invalidated, or null for none. With `"acme"`, the key 7 ends
+   * that tenant's entry 7. Without a namespace, the tags invalidate the entries of all namespaces, and the keys act
+   * like a `delete` outside any namespace. Unless the store has the option `namespace`, that is taken to be meant for
+   * the tenants too: it ends each tenant's entry 7 that was loaded, but none that was put, which may be an only copy.
    *
    * @since 0.4.0
    */
@@ -134,10 +136,10 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
   }
   if (namespace !== undefined && typeof namespace !== "function")
     throw illegal(`namespace is a function of a row, not ${shown(namespace)}`)
-  // Set only if the rule removes keys without saying in which namespace. That is refused if the store's option
-  // `namespace` (here `rule`) is "required", and `lacksNamespace` reports it if tenants turn out to use the store.
-  const namespaces = keys !== undefined && namespace === undefined ? internals?.views : undefined
-  if (namespaces?.rule === "required")
+  /** The store's views, if the rule removes keys without saying in which namespace. */
+  const unscopedViews = keys !== undefined && namespace === undefined ? internals?.views : undefined
+  const storeNamespaceOption = unscopedViews?.rule
+  if (storeNamespaceOption === "required")
     throw illegal("its store demands a namespace, so it needs namespace: (row) => ...")
   // A rule always gives a cached function's arguments as a list, but some functions are keyed by their only argument.
   const idOf = (key: unknown) => (internals?.isKeyedByArgument === true && Array.isArray(key) ? key[0] : key)
@@ -162,8 +164,10 @@ export const make = <C extends Columns, K>(options: RuleOptions<C, K>): Rule => 
     client: internals?.client,
     store: keys && internals?.entries.name.text,
     entriesOf: (json) => Result.try({ try: () => entriesOf(json), catch: String }),
-    lacksNamespace: (context) => namespaces?.expectsNamespace(context) === true,
-    // Gives a back end on which removing a tenant's key can also end that key's entry outside the namespace.
+    // Tenants turn out to use the store, so the rule may miss their entries, and the layer warns.
+    lacksNamespace: (context) => unscopedViews?.expectsNamespace(context) === true,
+    // A key can also have an entry outside any namespace, as a session does before its tenant is known. This wraps the
+    // back end so that the removal of a tenant's key crosses that border, and ends that entry too.
     crossing: internals && namespace && ((backend) => Border.backendForOutbox(internals, backend)),
     warnings: unknownOptions(options, (option) => Object.hasOwn(optionNames, option), `tags in the rule ${shown(name)}`)
   }

@@ -2,10 +2,14 @@
  * The statements that install the outbox and remove a rule. Each is one statement, which any driver can run.
  *
  * The outbox is a table in which triggers write a change record for changed rows, so that `Outbox.layer` can invalidate
- * their cache entries. A rule names a table and the columns to record. One with `kinds` comes from `Outbox.table`, and
- * is called a declared table. The ownership tables say which cache gets its records.
+ * their cache entries. A rule names a table and the columns to record, and its records form a **queue** of its name.
+ * A rule with `kinds` is a declared table (`Outbox.table`), and all declarations of one table share a shorter queue
+ * name. They also need the ownership tables, which say which cache gets a queue, and the plan function, which runs
+ * `EXPLAIN` on the statements of loads. The query function only speeds up the layer's own queries.
+ *
+ * The fragments of PL/pgSQL share four variables: `home` is the outbox's schema, `root` the current rule's table,
+ * `packs` whether statement triggers can serve that table, and `step` the row of a loop.
  */
-
 import { array, dollarQuoted, identifier, literal } from "../../tables/declare/Quote.ts"
 import type { Rule } from "../../tables/declare/Rule.ts"
 import * as TableTags from "../../tables/declare/TableTags.ts"
@@ -20,7 +24,6 @@ import * as RecordsTable from "./RecordsTable.ts"
 import * as RuleFunction from "./RuleFunction.ts"
 import * as RuleTriggers from "./RuleTriggers.ts"
 
-/** A `DO` block with the variables of the steps: a rule's table, whether statement triggers can serve it, and a row. */
 const block = (code: string) =>
   `do ${dollarQuoted(`declare
   root regclass;
@@ -29,40 +32,39 @@ const block = (code: string) =>
 begin${code}
 end`)}`
 
-/**
- * Combines a migration's steps into one statement. If `schema` is undefined, the statement finds the outbox's schema
- * when it runs (the SQL variable `home`), and substitutes it into the SQL of the steps. A step's `locks` is a query for
- * the tables that its `code` must lock. The steps must commit together if `isAtomic` holds.
- */
+const defaultSchema = literal(Names.defaultSchema)
+
+/** An expression for the schema without the option: the one that has an outbox, or else the first that may get one. */
+const defaultHome = (rules: ReadonlyArray<string>) => `coalesce((${Names.findSchema(rules)}
+  ), case when has_database_privilege(current_database(), 'create') or has_schema_privilege(to_regnamespace(${defaultSchema}), 'create')
+    then ${defaultSchema} else 'public' end)`
+
+/** The condition that one of these rules has its trigger function in another schema than `home`, and so moves. */
+const anyRuleMoves = (rules: ReadonlyArray<string>) => `exists (
+    select from unnest(${array(rules, "text")}) as rule, lateral (
+      select bool_or(nspname = home) as is_home from pg_proc join pg_namespace on pg_namespace.oid = pronamespace
+      where proname = any (array[${Names.functions("").map((prefix) => `${literal(prefix)} || rule`)}]::name[])
+        and nspname in (${defaultSchema}, 'public', home)
+    ) as functions where not is_home)`
+
+/** An expression for a text of SQL in which `home` replaces the schema's placeholder when the migration runs. */
+const withHome = (sql: string) =>
+  `format(${dollarQuoted(sql.replaceAll("%", "%%").replaceAll(Names.schemaPlaceholder, "%1$s"))}, home)`
+
+/** Makes one statement of a migration's steps. A step's `locks` is a query for the tables that its `code` must lock. */
 const statement = (
   schema: string | undefined,
   rules: ReadonlyArray<string>,
   stepsOf: (schema: string) => ReadonlyArray<{ readonly locks: string; readonly code: string }>
 ) => {
-  const own = literal(Names.defaultSchema)
-  const found = `coalesce((${Names.findSchema(rules)}
-  ), case when has_database_privilege(current_database(), 'create') or has_schema_privilege(to_regnamespace(${own}), 'create')
-    then ${own} else 'public' end)`
-  const text = (sql: string) =>
-    schema === undefined
-      ? `format(${dollarQuoted(sql.replaceAll("%", "%%").replaceAll(Names.schemaPlaceholder, "%1$s"))}, home)`
-      : dollarQuoted(sql)
+  const text = schema === undefined ? withHome : dollarQuoted
+  const steps = stepsOf(schema ?? Names.schemaPlaceholder)
   return LockRetries.statement({
     product: "outbox",
-    schema: schema === undefined ? found : literal(schema),
-    // A layer looks for all its rules in one schema, so they move together.
-    isAtomic: `exists (
-    select from unnest(${array(rules, "text")}) as rule, lateral (
-      select bool_or(nspname = home) as is_home from pg_proc join pg_namespace on pg_namespace.oid = pronamespace
-      where proname = any (array[${Names.functions("").map((prefix) => `${literal(prefix)} || rule`)}]::name[])
-        and nspname in (${own}, 'public', home)
-    ) as functions where not is_home)`,
-    steps: LockRetries.stepsOf(
-      stepsOf(schema ?? Names.schemaPlaceholder).map(({ code, locks }) => ({
-        locks: text(locks),
-        work: text(block(code))
-      }))
-    )
+    schema: schema === undefined ? defaultHome(rules) : literal(schema),
+    // A layer looks for all its rules in one schema, so the steps of a move commit together.
+    isAtomic: anyRuleMoves(rules),
+    steps: LockRetries.stepsOf(steps.map(({ code, locks }) => ({ locks: text(locks), work: text(block(code)) })))
   })
 }
 
@@ -182,7 +184,7 @@ const drop = (schema: string, name: string) => `
 /** Drops the ownership tables and the query functions if no rule is left, so that the schema can be dropped. */
 const dropUnused = (schema: string) => {
   const inSchema = `from pg_proc where pronamespace = to_regnamespace(${literal(identifier(schema))})`
-  const hasNoRule = `not exists (select ${inSchema} and proname ^@ ${literal(Names.functions("")[0])})`
+  const hasNoRule = `not exists (select ${inSchema} and proname ^@ ${literal(Names.functionPrefix)})`
   const plan = literal(PlanFunction.signatureOf(Names.planFunction(schema)))
   return `${OwnershipTables.drop(schema, hasNoRule)}
   for step in select oid::regprocedure as name ${inSchema} and (${Names.isQueryFunction} or oid = to_regprocedure(${plan})) and pg_has_role(proowner, 'usage')
@@ -192,7 +194,11 @@ const dropUnused = (schema: string) => {
   end loop;`
 }
 
-/** Drops the triggers and the records of a rule. */
+/**
+ * Drops the triggers and the records of a rule.
+ *
+ * COMPAT(0.2.0, data): That release gave the trigger function another name, and may have left one in `public`.
+ */
 export const down = (schema: string | undefined, name: string): string =>
   statement(schema, [name], (outboxSchema) => {
     const inPublic = Compat.leftoverTriggerFunctions(schema, name)

@@ -9,10 +9,10 @@
  *
  * | column         | meaning                                                                                 |
  * | -------------- | --------------------------------------------------------------------------------------- |
- * | `claims.state` | the queue's earlier owners and then its current one (`holders`), as an `Ownership`      |
+ * | `claims.state` | as `{ holders: [{ cache: ID, … }, …], … }`. The last holder owns the queue              |
  * | `claims.heir`  | the id of the cache to which an administrator hands the queue                           |
  * | `claims.epoch` | a number that grows with each change of a `state`. The highest is the outbox's epoch    |
- * | `layers.held`  | for each queue that a running layer owns, the id of its cache or `GhostDBMemory`        |
+ * | `layers.held`  | for each queue that a running layer owns, the id by which its cache counts as running   |
  * | `layers.place` | the oids of the database and the table, so that rows in a copy of either do not count   |
  * | `layers.seen`  | when the layer has last reported                                                        |
  * | `layers.until` | when the layer counts as ended, unless it reports again                                 |
@@ -21,24 +21,16 @@
 import { dollarQuoted, literal, qualified } from "../../tables/declare/Quote.ts"
 import * as Names from "../declare/Names.ts"
 
-const tablesIn = (schema: string) => Names.ownershipTables.map((name) => qualified(schema, name))
+const layersTable = (schema: string) => qualified(schema, Names.ownershipTables[1])
+
+const tablesIn = (schema: string) => [Names.ownershipTable(schema), layersTable(schema)]
 
 const signaturesIn = (schema: string) => [`${Names.ownershipFunction(schema)}(jsonb)`, Names.epoch(schema)]
 
 const asOwner = "returns text language plpgsql security definer set search_path = pg_catalog, pg_temp set jit = off"
 
-/**
- * The body of the function that a layer calls with one JSON argument. It stores the layer's `changes` of ownerships,
- * unless the epoch shows that another layer has changed one meanwhile, and clears an `heir` that has become the owner.
- * It then registers the layer as running for the interval `lease`, if it owns any queue (`held`), and gives the
- * ownerships of its `queues`. A caller who may not delete records gets null.
- */
-const ownershipBody = (schema: string) => {
-  const [ownershipTable, layers = ""] = tablesIn(schema)
-  return `declare
-  caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
-  here text := (select concat(oid, '/', to_regclass(${literal(layers)})::oid) from pg_database where datname = current_database());
-begin
+/** Returns null unless the caller may delete all records, by its privileges and by any row security policy. */
+const requireDeleteRight = (schema: string) => `
   if not exists (
     select from pg_class as notes, pg_roles where notes.oid = to_regclass(${literal(Names.records(schema))}) and rolname = caller
       and has_table_privilege(caller, notes.oid, 'delete')
@@ -48,16 +40,25 @@ begin
           and (member = 0 or pg_has_role(caller, member, 'usage'))))
   ) then
     return null;
-  end if;
+  end if;`
+
+/**
+ * Stores the layer's `changes`, unless the epoch shows that another layer has changed an ownership meanwhile. An `heir`
+ * that takes over becomes the only holder, and so the first, and is then cleared.
+ */
+const storeChanges = (schema: string, claims: string) => `
   if $1 -> 'changes' <> '{}' then
-    lock table ${ownershipTable} in exclusive mode;
+    lock table ${claims} in exclusive mode;
     if ${Names.epoch(schema)} = $1 ->> 'epoch' then
-      insert into ${ownershipTable} as claim (queue, state, epoch)
+      insert into ${claims} as claim (queue, state, epoch)
       select key, value, greatest(($1 ->> 'epoch')::bigint + 1, (extract(epoch from now()) * 1000000)::bigint) from jsonb_each($1 -> 'changes')
       on conflict (queue) do update
       set state = excluded.state, epoch = excluded.epoch, heir = nullif(claim.heir, excluded.state #>> '{holders,0,cache}');
     end if;
-  end if;
+  end if;`
+
+/** Registers the layer as running for the interval `lease` if it owns a queue, and drops layers that have lapsed. */
+const reportRunning = (layers: string) => `
   if current_setting('transaction_read_only')::boolean then null;
   elsif $1 -> 'held' = '{}' then
     delete from ${layers} where id = $1 ->> 'layer';
@@ -65,7 +66,10 @@ begin
     insert into ${layers} values ($1 ->> 'layer', $1 -> 'held', here, now(), now() + ($1 ->> 'lease')::interval)
     on conflict (id) do update set held = excluded.held, place = excluded.place, seen = excluded.seen, until = excluded.until;
     delete from ${layers} where id in (select id from ${layers} where until < now() for update skip locked);
-  end if;
+  end if;`
+
+/** Returns the epoch, the time in milliseconds, and the ownership and the running layers of each of the `queues`. */
+const returnQueues = (claims: string, layers: string) => `
   return (
     with running as materialized (
       select held, floor(extract(epoch from max(seen)) * 1000) as seen from ${layers} where until > now() and place = here group by held)
@@ -73,7 +77,20 @@ begin
       json_object_agg(queue, json_build_object('claim', state, 'heir', heir,
         'running', array(select json_build_object('cache', held ->> queue, 'seen', seen) from running where jsonb_exists(held, queue))))
         filter (where jsonb_exists($1 -> 'queues', queue)))
-    from ${ownershipTable});
+    from ${claims});`
+
+/**
+ * The body of the function that a layer calls. Its JSON argument and its result look like this:
+ *
+ *     { layer: "x", lease: "15200 milliseconds", held: { Q: ID }, queues: [Q], epoch: OLD, changes: { Q: STATE } }
+ *     { epoch: NEW, now: 1700000000000, queues: { Q: { claim: STATE, heir: null, running: [{ cache: ID, seen }] } } }
+ */
+const ownershipBody = (schema: string) => {
+  const [claims, layers] = [Names.ownershipTable(schema), layersTable(schema)]
+  return `declare
+  caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+  here text := (select concat(oid, '/', to_regclass(${literal(layers)})::oid) from pg_database where datname = current_database());
+begin${requireDeleteRight(schema)}${storeChanges(schema, claims)}${reportRunning(layers)}${returnQueues(claims, layers)}
 end`
 }
 
@@ -99,15 +116,15 @@ export const create = (schema: string): string => {
     ...tables.map((name) => `to_regclass(${literal(name)})`),
     ...signatures.map((name) => `to_regprocedure(${literal(name)})`)
   ]
-  const epochBody = `begin return (select coalesce(max(epoch), 0) from ${tables[0]}); end`
+  const epochBody = `begin return (select coalesce(max(epoch), 0) from ${Names.ownershipTable(schema)}); end`
   return `
   if num_nulls(${found.join(", ")}) > 0
     and (select pg_has_role(relowner, 'member') from pg_class where oid = ${literal(Names.records(schema))}::regclass)
   then
     begin
-      create unlogged table if not exists ${tables[0]} (
+      create unlogged table if not exists ${Names.ownershipTable(schema)} (
         queue text primary key, state jsonb not null, heir text, epoch bigint not null) with (vacuum_truncate = false);
-      create unlogged table if not exists ${tables[1]} (
+      create unlogged table if not exists ${layersTable(schema)} (
         id text primary key, held jsonb not null, place text not null, seen timestamptz not null, until timestamptz not null
       ) with (vacuum_truncate = false);${tables.map((table) => restrict(schema, table)).join("")}
       create or replace function ${signatures[0]} ${asOwner} as ${dollarQuoted(ownershipBody(schema))};

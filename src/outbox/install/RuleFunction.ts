@@ -51,7 +51,12 @@ const firstId = Names.firstId("txid_current()")
 
 /**
  * The PL/pgSQL that opens the cursor `packs` over all changed rows. Each row of the cursor is the data of one record,
- * with up to `maxRowsPerRecord` changed rows. Its query is planned each time, for the number of changed rows.
+ * with up to `maxRowsPerRecord` changed rows. Its query is planned each time, for the number of changed rows. For an
+ * `INSERT` and the column `id`, it is in short:
+ *
+ *     select jsonb_agg(jsonb_build_object('id', c0)), count(*) from (
+ *       select *, (row_number() over () - 1) / 1000 as pack from (select distinct * from (select 0, id from new_rows))
+ *     ) group by pack
  */
 const openPacks = (rule: Rule) => {
   const texts = literal(
@@ -102,57 +107,38 @@ const [tableTimeout, stallTimeout] = ["250ms", "5s"]
  */
 export const releaseMarker = "packs refcursor"
 
+const hasOverflowed = `list ^@ '${tooMany}'`
+
+/** The list begins with `,` or `*`, so it is not empty, and the latest record did not fail. */
+const hasWrittenRecord = "ascii(list) > ascii(' ')"
+
+/** The row comes from logical replication, whose worker may reset the list after each row. */
+const isReplicated = "tg_level = 'ROW' and current_setting('session_replication_role') = 'replica'"
+
+/** Each record makes the list longer, so the list's length serves as a counter, until a number replaces the list. */
+const nextId = `${firstId} - case when ${hasOverflowed} then substr(list, 2)::int else octet_length(list) end`
+
+const settingOf = (schema: string) => literal(Names.recordsSetting(schema))
+const queueOf = (rule: Rule) => literal(Names.queue(rule.name))
+const into = (schema: string) => `insert into ${Names.records(schema)} (id, rule, data, size) overriding system value`
+
+/** The text that the current record adds to the list. */
+const listed = (rule: Rule, id: string) =>
+  `${literal(`,[${JSON.stringify(Names.queue(rule.name))},"`)} || ${id} || '",' || note::text || ']'`
+
 /**
- * Creates a rule's trigger function. It runs with its owner's rights, so that other programs need no rights on the
- * table of records.
- *
- * A write inside an exception block is a subtransaction, and more than 64 subtransactions slow the whole server down.
- * So only a transaction's first record is written there. That proves that the table of records works, and the lock on
- * the table keeps it from being altered. For later records, the changed rows are read inside an exception block, since
- * reading costs no subtransaction, and the record is written outside it.
- *
- * PostgreSQL prepares each expression anew in each transaction, so the most common write has a path with few
- * expressions.
- *
- * The SQL runs in the migration's block, whose variable `root` is the rule's table. With `notifies`, each record also
- * sends a `NOTIFY`. The SQL variable `list` is the transaction's list of records, as {@link tooMany} describes it.
+ * Reads the changed rows into `note`, which stays null if they do not fit into one record. PostgreSQL prepares each
+ * expression anew in each transaction, so the most common write has a short path with few expressions, and ends here.
  */
-export const create = (schema: string, rule: Rule, notifies: boolean): string => {
-  const [triggerFunction, records] = [Names.triggerFunction(schema, rule.name), Names.records(schema)]
-  const queue = Names.queue(rule.name)
-  const setting = literal(Names.recordsSetting(schema))
-  const hasOverflowed = `list ^@ '${tooMany}'`
-  // The list begins with `,` or `*`, so it is not empty, and the latest record did not fail.
-  const hasWrittenRecord = "ascii(list) > ascii(' ')"
-  // The row comes from logical replication, whose worker may reset the list after each row.
-  const isReplicated = "tg_level = 'ROW' and current_setting('session_replication_role') = 'replica'"
-  const into = `insert into ${records} (id, rule, data, size) overriding system value`
-  // Each record makes the list longer, so the list's length serves as a counter, until a number replaces the list.
-  const nextId = `${firstId} - case when ${hasOverflowed} then substr(list, 2)::int else octet_length(list) end`
-  const insert = `${into} values (note_id, ${literal(queue)}, note, coalesce(added, 1));`
-  // The text that the current record adds to the list.
-  const listed = (id: string) => `${literal(`,[${JSON.stringify(queue)},"`)} || ${id} || '",' || note::text || ']'`
-  // Restores a list that replication has reset: it gives `*1` if the table has the transaction's first record.
-  const recoverList = `select case when exists (select from ${records} where id = $1 and xid = txid_current()) then '${tooMany}1' else '' end`
-  const notify = notifies ? ` perform pg_notify(${literal(Names.channel)}, 'changed');` : ""
-  const code = `  declare
-    list text := coalesce(current_setting(${setting}, true), '');
-    changes jsonb[];
-    note jsonb;
-    note_id bigint;
-    added int;
-    ${releaseMarker};
-    detail text;
-    ignored text;
-  begin${IgnoredColumns.skipUnchanged(rule)}
+const readOrTakeShortPath = (schema: string, rule: Rule, notify: string) => `
     begin${readChanges(rule)}
       if cardinality(changes) <= 2 and changes[1] = changes[cardinality(changes)] then
         note := changes[1];
         -- The short path: one row, and the transaction's first note.
         if list = '' and not (${isReplicated}) then
-          lock table ${records} in row exclusive mode nowait;
-          ${into} values (${firstId}, ${literal(queue)}, note, 1);
-          list := set_config(${setting}, ${listed(`${firstId}::text`)}, true);${notify}
+          lock table ${Names.records(schema)} in row exclusive mode nowait;
+          ${into(schema)} values (${firstId}, ${queueOf(rule)}, note, 1);
+          list := set_config(${settingOf(schema)}, ${listed(rule, `${firstId}::text`)}, true);${notify}
           return null;
         end if;
       elsif cardinality(changes) = 0 then
@@ -165,11 +151,10 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
       if note is null then${reportLoss(schema, rule, "sqlerrm", 8)}
         return null;
       end if;
-    end;
-    -- Each turn writes one note. Only a large statement and TRUNCATE have several.
-    loop
-      if note is null or not ${hasWrittenRecord} then
-        begin
+    end;`
+
+/** Without a `note`, fetches one from the cursor `packs`, which it opens first. It ends the loop after the last. */
+const fetchNextPack = (schema: string, rule: Rule) => `
           if note is null and packs is null then${rule.kinds ? openSummary(rule) : openPacks(rule)}
             if tg_op = 'TRUNCATE' and row_security_active(tg_relid) then${reportLoss(schema, rule, "'row-level security may hide truncated rows'", 14)}
             end if;
@@ -177,7 +162,13 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
           if note is null then
             fetch packs into note, added;
             exit when not found;
-          end if;
+          end if;`
+
+/** Locks the table for a first record. If replication has reset the list, it may find that this is a later one. */
+const lockRecords = (schema: string) => {
+  const records = Names.records(schema)
+  const recoverList = `select case when exists (select from ${records} where id = $1 and xid = txid_current()) then '${tooMany}1' else '' end`
+  return `
           if not ${hasWrittenRecord} then
             perform set_config('lock_timeout', '${tableTimeout}', true);
             if list = '' then
@@ -191,20 +182,55 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
               -- A transaction that has waited for the table in vain must not wait again for each row.
               lock table ${records} in row exclusive mode nowait;
             end if;
-          end if;
-          if not ${hasWrittenRecord} then
-            note_id := ${nextId};
-            ${insert}
-          end if;
-        exception when others then
+          end if;`
+}
+
+/** Reports the loss and lets the user's write go on. The failed record is still listed, after a space. */
+const giveUp = (schema: string, rule: Rule) => `
           -- PostgreSQL has already doomed this transaction, so it has no change that could be lost.
           get stacked diagnostics detail = pg_exception_detail;
           if sqlstate = '40001' and detail like '%during conflict % checking%' then raise; end if;${reportLoss(schema, rule, "sqlerrm", 10)}
           if note is not null and octet_length(list) < ${maxListBytes} then
-            perform set_config(${setting}, ' ' || ${listed(`(${nextId})::text`)} || list, true);
+            perform set_config(${settingOf(schema)}, ' ' || ${listed(rule, `(${nextId})::text`)} || list, true);
           end if;
           begin close packs; exception when others then end;
-          return null;
+          return null;`
+
+/**
+ * Creates a rule's trigger function, in the migration's block, whose variable `root` is the rule's table. It runs with
+ * its owner's rights, so that other programs need no rights on the table of records. With `notifies`, each record also
+ * sends a `NOTIFY`. In its SQL, `list` is the transaction's list ({@link tooMany}), `note` the data of the next record,
+ * and `packs` a cursor that is opened only for a statement whose rows do not fit into one record.
+ *
+ * Each turn of the loop runs one of two inserts. A write inside an exception block is a subtransaction, and more than
+ * 64 of those slow the whole server down. So only a transaction's first record is written there, by the first insert.
+ * That proves that the table of records works, and the lock keeps it from being altered. Later records are only read
+ * inside a block, which costs no subtransaction, and the second insert writes them outside it. `hasWrittenRecord` is
+ * tested anew after `lockRecords`, which may change `list`.
+ */
+export const create = (schema: string, rule: Rule, notifies: boolean): string => {
+  const triggerFunction = Names.triggerFunction(schema, rule.name)
+  const insert = `${into(schema)} values (note_id, ${queueOf(rule)}, note, coalesce(added, 1));`
+  const notify = notifies ? ` perform pg_notify(${literal(Names.channel)}, 'changed');` : ""
+  const code = `  declare
+    list text := coalesce(current_setting(${settingOf(schema)}, true), '');
+    changes jsonb[];
+    note jsonb;
+    note_id bigint;
+    added int;
+    ${releaseMarker};
+    detail text;
+    ignored text;
+  begin${IgnoredColumns.skipUnchanged(rule)}${readOrTakeShortPath(schema, rule, notify)}
+    -- Each turn writes one note. Only a large statement and TRUNCATE have several.
+    loop
+      if note is null or not ${hasWrittenRecord} then
+        begin${fetchNextPack(schema, rule)}${lockRecords(schema)}
+          if not ${hasWrittenRecord} then
+            note_id := ${nextId};
+            ${insert}
+          end if;
+        exception when others then${giveUp(schema, rule)}
         end;
       end if;
       if ${hasWrittenRecord} then
@@ -213,8 +239,8 @@ export const create = (schema: string, rule: Rule, notifies: boolean): string =>
         note_id := ${nextId};
         ${insert}
       end if;
-      list := set_config(${setting}, case when packs is not null or ${hasOverflowed} or octet_length(list) > ${maxListBytes}
-        then '${tooMany}' || (${firstId} - note_id + 1) else ${listed("note_id::text")} || list end, true);${notify}
+      list := set_config(${settingOf(schema)}, case when packs is not null or ${hasOverflowed} or octet_length(list) > ${maxListBytes}
+        then '${tooMany}' || (${firstId} - note_id + 1) else ${listed(rule, "note_id::text")} || list end, true);${notify}
       if packs is null then return null; end if;
       note := null;
     end loop;

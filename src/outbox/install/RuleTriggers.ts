@@ -15,30 +15,33 @@ import { canUseStatementTriggers, membersOf } from "../../tables/triggers/Trigge
 import * as Names from "../declare/Names.ts"
 import * as Compat from "./Compat.ts"
 
-/**
- * What the generic SQL of `Triggers` needs to know of this rule: its triggers' names, their function, and `WHEN`
- * clauses. Those are for the extra triggers that record a row which `MERGE` moves to another partition. Their
- * conditions talk to each other through settings, whose names contain `idOf`, and look for the table's name (`wordOf`)
- * in the statement to recognise a plain `UPDATE`. `Triggers` passes `clauseOf`, which makes a clause of the conditions.
- */
-const subjectOf = (schema: string, rule: Rule): Triggers.Subject => ({
-  name: (event) => literal(Names.trigger(event, rule.name)),
-  triggerFunction: literal(Names.triggerFunction(schema, rule.name)),
-  clause: (clauseOf) =>
-    literal(clauseOf(PartitionMoves.conditionsOf(PartitionMoves.idOf(rule.name), PartitionMoves.wordOf(rule))))
-})
+/** What the generic SQL of `Triggers` needs to know of this rule: its triggers' names, function and conditions. */
+const subjectOf = (schema: string, rule: Rule): Triggers.Subject => {
+  // The `WHEN` conditions of the extra triggers that record a row which `MERGE` moves to another partition.
+  const conditions = PartitionMoves.conditionsOf(PartitionMoves.idOf(rule.name), PartitionMoves.wordOf(rule))
+  return {
+    name: (event) => literal(Names.trigger(event, rule.name)),
+    triggerFunction: literal(Names.triggerFunction(schema, rule.name)),
+    clause: (clauseOf) => literal(clauseOf(conditions))
+  }
+}
 
 /**
- * A query for the rule's triggers that are missing, superfluous or in the wrong state. It needs `root`. `wantedOf`
- * lists each trigger with its actual `tgenabled` and the wanted one, `state`, which is null if it must not exist.
- * Before PostgreSQL 15, a partitioned table's row triggers may stay in the default state `O`, since the migration may
- * be unable to change them.
+ * Before PostgreSQL 15, the migration may be unable to change the state of a row trigger on a partitioned table or a
+ * partition. This is the condition that a trigger is such a one, and has the default state `O`, which is then accepted.
+ */
+const isStuckInDefaultState = `tgenabled is not distinct from 'O' and level = 'for each row'
+      and current_setting('server_version_num')::int < 150000
+      and (select relkind = 'p' or relispartition from pg_class where oid = member)`
+
+/**
+ * A query for the rule's triggers that are missing, superfluous or in the wrong state. `wantedOf` gives each trigger's
+ * table (`member`), its `level`, its actual state `tgenabled`, and the wanted `state`, which is null if it must not
+ * exist. The subquery `way` only provides `can_pack`.
  */
 export const changes = (schema: string, rule: Rule): string =>
   `select from (select ${canUseStatementTriggers("root")} as can_pack) as way, lateral (${Triggers.wantedOf(subjectOf(schema, rule), "can_pack")}) as triggers
-    where tgenabled is distinct from state and not (tgenabled is not distinct from 'O' and level = 'for each row'
-      and current_setting('server_version_num')::int < 150000
-      and (select relkind = 'p' or relispartition from pg_class where oid = member))`
+    where tgenabled is distinct from state and not (${isStuckInDefaultState})`
 
 /** The `from` and `where` of a query for the rule's triggers that call another function than its current one. */
 const others = (schema: string, rule: Rule) => `(${membersOf("root")}) as members join pg_trigger on tgrelid = member
@@ -76,6 +79,7 @@ export const create = (schema: string, rule: Rule): string => {
  * COMPAT(0.2.0, data): It also drops the triggers of 0.2.0, whose function has another name.
  */
 export const replaceOthers = (schema: string, rule: Rule): string => {
+  // `lax $[*]` unpacks a record of many rows into one record for each, which then has the default `size` of 1.
   const move = `with moved as (delete from %s where rule = $1 returning data, noted) insert into %s (rule, data, noted)
         select $1, jsonb_path_query(data, 'lax $[*]'), noted from moved`
   return `
