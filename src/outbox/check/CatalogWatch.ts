@@ -2,6 +2,11 @@
  * Keeps a running `Outbox.layer` informed of its installation: the table in which triggers record changed rows, those
  * triggers, and which cache owns each table's queue of records, and so may delete them. One reading of these is called
  * a check. It sends no queries to an idle database, so that the database can sleep.
+ *
+ * Between the periodic checks, each search for records reads two cheap signs of a change. The **epoch** grows when a
+ * queue changes its owner. The **coarse version** changes with a migration or a restart, but also with the migrations
+ * of other programs' rules. So `checkIfChanged` then reads the server's start time and the more expensive **exact
+ * version**, which covers only this layer's objects, and makes a check only if one of those has changed.
  */
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
@@ -17,8 +22,7 @@ import type { Negotiator } from "./ownership/Negotiator.ts"
 
 export interface Settings {
   readonly query: Session
-  /** The option `schema`. */
-  readonly option: string | undefined
+  readonly schemaOption: string | undefined
   readonly rules: ReadonlyArray<Rule>
   readonly read: Installation.Reader
   /** Settles in the database which queues this cache owns. */
@@ -34,22 +38,19 @@ export interface CatalogWatch {
   readonly current: () => Installation.Installation
   /** The schemas that the outbox may be in. */
   readonly candidateSchemas: ReadonlyArray<string>
-  /** The SQL expression by which a query on the records notices a migration, a restart or another server. */
-  readonly coarseVersion: () => string
+  /** The SQL expression for the coarse version. */
+  readonly coarseVersionSql: () => string
   /** Reads the installation at once. */
   readonly check: Query<void>
-  /** Like `check`, and announces in the database that this layer deletes records of those queues that it owns. */
+  /** A check before deletes from these queues. It notes them in the database, so that earlier owners learn of them. */
   readonly checkAndAnnounce: (queues: ReadonlyArray<string>) => Query<void>
-  /** Reads the installation at once, unless it has this epoch, a number that grows with each change of an owner. */
+  /** Reads the installation at once, unless it has this epoch. */
   readonly checkEpoch: (epoch: string | undefined) => Query<void>
   /** Reads the installation at once if the server is another, or a migration has moved or replaced the outbox. */
   readonly checkIfChanged: Query<void>
   /** Reports that the layer has used the database, which is thus awake. Periodic checks run only after such a use. */
   readonly used: Effect.Effect<unknown>
-  /**
-   * Reports a load that reads a table of `Outbox.table`. If another cache owns a queue, its table is not cached here,
-   * so loads keep the database awake and count as a use.
-   */
+  /** Reports a load. It is a use if another cache owns a queue, since that uncached table keeps the database awake. */
   readonly onLoad: () => void
   /** Runs the periodic checks until it is interrupted. */
   readonly run: Effect.Effect<never>
@@ -76,7 +77,7 @@ export const make = Effect.fnUntraced(function* ({
   health,
   installation,
   onChecked,
-  option,
+  schemaOption,
   query,
   read,
   rules
@@ -85,16 +86,12 @@ export const make = Effect.fnUntraced(function* ({
   yield* health.checked(current)
   const isUsed = yield* Latch.make(false)
   const names = rules.map(({ name }) => name)
-  // An SQL expression whose value changes when one of the outbox's tables or trigger functions is made, dropped or
-  // renamed.
-  const exactVersion = CatalogVersions.exact(option, names)
-  const [withStart, withoutStart] = [
-    CatalogVersions.coarseWithStartTime(option, true),
-    CatalogVersions.coarseWithStartTime(option, false)
-  ]
-  // The server's start time shows a restart or another server. The SQL leaves it out if the server refuses to tell it.
-  const start = () => (current.serverInfo.startedAt === undefined ? "null" : startTime)
-  const coarseVersion = () => (current.serverInfo.startedAt === undefined ? withoutStart : withStart)
+  const exactVersionSql = CatalogVersions.exact(schemaOption, names)
+  // The SQL leaves the server's start time out if the server refuses to tell it.
+  const tellsStartTime = () => current.serverInfo.startedAt !== undefined
+  const withStartTime = CatalogVersions.coarseWithStartTime(schemaOption, /* hasStartTime */ true)
+  const withoutStartTime = CatalogVersions.coarseWithStartTime(schemaOption, /* hasStartTime */ false)
+  const coarseVersionSql = () => (tellsStartTime() ? withStartTime : withoutStartTime)
   const checkAndAnnounce = Effect.fnUntraced(function* (queues: ReadonlyArray<string>) {
     const found = yield* read(query)
     // What the catalog says counts even if the ownership cannot be written, as on a full disk.
@@ -107,7 +104,7 @@ export const make = Effect.fnUntraced(function* ({
   const check = checkAndAnnounce([])
   const checkIfChanged = Effect.gen(function* () {
     const [row] = yield* query<Record<"stamp" | "rough" | "start", string>>(
-      `select ${exactVersion} as stamp, ${coarseVersion()} as rough, concat(${start()}) as start`
+      `select ${exactVersionSql} as stamp, ${coarseVersionSql()} as rough, concat(${tellsStartTime() ? startTime : "null"}) as start`
     )
     if (row?.stamp !== current.exactVersion || row.start !== (current.serverInfo.startedAt ?? "")) return yield* check
     // Nothing that matters has changed, so the coarse version's new value is accepted without a check.
@@ -119,8 +116,8 @@ export const make = Effect.fnUntraced(function* ({
   )
   return {
     current: () => current,
-    candidateSchemas: Names.candidateSchemas(option),
-    coarseVersion,
+    candidateSchemas: Names.candidateSchemas(schemaOption),
+    coarseVersionSql,
     check,
     checkAndAnnounce,
     checkEpoch: (epoch) => (epoch === current.ownerStatus.epoch ? Effect.void : check),

@@ -1,10 +1,12 @@
 /**
- * Keeps the cached values of declared tables (those of `Outbox.table`) from going stale when the catalog shows a
- * problem. Triggers write a change record for each changed row. A load may depend on a table only if its triggers work
- * and no other program takes its records, and on a column only if its type is of the declared kind, such as
- * `"integer"`. Whenever a change may have left no record, the `Reconciler` invalidates the table's entries, and
- * `RuleFingerprints` those of `Outbox.rule`. Both get each periodic check of the catalog by the running `Outbox.layer`,
- * "the layer".
+ * Keeps cached values from going stale when the catalog shows a problem. A **rule** names a table, whose triggers write
+ * a change record for changed rows. It is a **declared table** (`Outbox.table`), or a **plain rule** (`Outbox.rule`).
+ * An `Installation` is what one periodic check of the catalog has found: among other things the columns and triggers of
+ * each `declared` table, and the rules whose queue of records is `shared` with another table.
+ *
+ * A load may depend on a declared table only if its triggers work and no other program takes its records, and on a
+ * column only if its type is of the declared kind, such as `"integer"`. Whenever a change may have left no record, the
+ * `Reconciler` invalidates a declared table's entries, and `RuleFingerprints` those of plain rules.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -41,29 +43,29 @@ export interface TrustedTables extends Pick<Reconciler.Reconciler, "start"> {
   readonly onChecked: (installation: Installation) => Effect.Effect<void>
 }
 
-const tablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) => {
-  const tables = new Map<string, ReadonlySet<string>>()
-  for (const rule of rules) {
+const columnsOf = (tables: ReadonlyArray<Rule>, installation: Installation) => {
+  const columnsByTable = new Map<string, ReadonlySet<string>>()
+  for (const rule of tables) {
     const id = Names.table(rule)
     // `exact` has the columns whose types in the database are of their declared kinds.
     const { exact = [] } = installation.declared.get(rule.name) ?? {}
     const columns = exact.map((column) => ColumnKinds.nameOf(column, rule.kinds?.get(column)))
-    tables.set(id, new Set([...(tables.get(id) ?? []), ...columns]))
+    columnsByTable.set(id, new Set([...(columnsByTable.get(id) ?? []), ...columns]))
   }
-  return tables
+  return columnsByTable
 }
 
 /** The tables whose triggers work, and whose queue of records neither another table nor another cache uses. */
-const cacheableTablesOf = (rules: ReadonlyArray<Rule>, installation: Installation) =>
-  tablesOf(
-    rules.filter((rule) => isReliable(rule, installation) && !isNonOwner(rule, installation)),
+const cacheableColumnsOf = (tables: ReadonlyArray<Rule>, installation: Installation) =>
+  columnsOf(
+    tables.filter((rule) => isReliable(rule, installation) && !isNonOwner(rule, installation)),
     installation
   )
 
 /** The warnings about columns that seem to hold secrets: one for a column, however many declarations name it. */
-const exposedSecretWarnings = (rules: ReadonlyArray<Rule>) =>
+const exposedSecretWarnings = (tables: ReadonlyArray<Rule>) =>
   new Set(
-    rules.flatMap((rule) =>
+    tables.flatMap((rule) =>
       [...(rule.kinds ?? [])]
         .filter(([column, kind]) => Secrets.isExposed(column, kind))
         .map(
@@ -77,18 +79,18 @@ const noSystemIdWarning =
   "GhostDB outbox: the server refuses pg_control_system() or pg_current_wal_lsn(), so with trustRestarts a failover, a restore or another cluster can pass for a restart. Grant them to the layer's role, or flush the cache after each of those"
 
 /** Logs what the user should change. */
-const advise = Effect.fnUntraced(function* (rules: ReadonlyArray<Rule>, { declared }: Installation) {
-  for (const warning of exposedSecretWarnings(rules)) yield* Effect.logWarning(warning)
-  const own = new Set(rules.map(({ name }) => name))
-  for (const rule of rules) {
-    const { exact = [], rules: installed = [] } = declared.get(rule.name) ?? {}
+const advise = Effect.fnUntraced(function* (tables: ReadonlyArray<Rule>, { declared }: Installation) {
+  for (const warning of exposedSecretWarnings(tables)) yield* Effect.logWarning(warning)
+  const own = new Set(tables.map(({ name }) => name))
+  for (const rule of tables) {
+    const { exact = [], rules: installedNames = [] } = declared.get(rule.name) ?? {}
     for (const [column, kind] of rule.kinds ?? []) {
       if (exact.includes(column)) continue
       yield* Effect.logWarning(
         `GhostDB outbox: the column ${quoted(column)} of ${Names.table(rule)} does not have a type of the kind ${quoted(kind)}, or has a nondeterministic collation, so its readers depend on the whole table`
       )
     }
-    for (const other of installed.filter((name) => !own.has(name))) {
+    for (const other of installedNames.filter((name) => !own.has(name))) {
       own.add(other)
       yield* Effect.logInfo(
         `GhostDB outbox: ${Names.table(rule)} also has triggers for other columns or kinds, or other ignoredColumns, and those go on invalidating. When no process uses them, run the SQL of Outbox.removal(${quoted(other)})`
@@ -122,49 +124,48 @@ export const make = Effect.fnUntraced(function* ({
   backend,
   health,
   installation,
-  rules: all,
+  rules,
   trustsRestarts
 }: Settings): Effect.fn.Return<TrustedTables, never, Scope.Scope> {
-  const rules = all.filter(isTable)
-  yield* advise(rules, installation)
-  yield* warnOfChanges(all, installation)
+  const [tables, plainRules] = [rules.filter(isTable), rules.filter((rule) => !isTable(rule))]
+  yield* advise(tables, installation)
+  yield* warnOfChanges(rules, installation)
   const { serverInfo } = installation
   // Tells the stores which database the tables are in, so that two databases on one cache do not mix their entries.
-  const checkDatabaseId = yield* OwnDatabase.register({ rules, backend, health, serverInfo, trustsRestarts })
+  const checkDatabaseId = yield* OwnDatabase.register({ rules: tables, backend, health, serverInfo, trustsRestarts })
   const { system, timeline } = serverInfo
   if (trustsRestarts && (system === undefined || timeline === undefined)) yield* Effect.logWarning(noSystemIdWarning)
-  // If a trigger fails to record a row, any open transaction may commit that change, so entries are invalidated
-  // whenever one of them ends. The database remembers the failure for good. This function keeps that from starting
-  // again, by taking it out of a check's result, if all those transactions had ended before this layer started.
-  const withoutSettledLoss = yield* SettledLoss.make(backend, rules, installation, trustsRestarts)
-  let [latest, tables] = [withoutSettledLoss(installation), cacheableTablesOf(rules, installation)]
+  // After a trigger's failure (a loss), the tables are invalidated whenever a transaction that was open then ends. The
+  // database reports a loss for good. If it was dealt with before this start, a check's open transactions are ignored.
+  const withoutSettledLoss = yield* SettledLoss.make(backend, tables, installation, trustsRestarts)
+  let [latest, cacheable] = [withoutSettledLoss(installation), cacheableColumnsOf(tables, installation)]
   // Each table's tags and fingerprints: texts that change whenever a change of the table may have left no record.
-  const tableStates = tableStatesOf(rules, latest, trustsRestarts)
+  const tableStates = tableStatesOf(tables, latest, trustsRestarts)
   const { start, update } = yield* Reconciler.make({ backend, health, tableStates })
-  const plainRules = all.filter((rule) => !isTable(rule))
-  const ofRules =
+  // It gets the checks as they were found, since its own fingerprints tell it whether a loss was dealt with.
+  const ofPlain =
     plainRules.length === 0
       ? undefined
       : yield* RuleFingerprints.make({ backend, health, installation, rules: plainRules, trustsRestarts })
   const onChecked = (found: Installation) =>
     Effect.suspend(() => {
       const checked = withoutSettledLoss(found)
-      const [warned, change] = [warnOfChanges(all, checked, latest), changeOf(latest, checked, trustsRestarts)]
+      const [warned, change] = [warnOfChanges(rules, checked, latest), changeOf(latest, checked, trustsRestarts)]
       latest = checked
-      tables = cacheableTablesOf(rules, checked)
-      const updated = update(tableStatesOf(rules, checked, trustsRestarts), change)
+      cacheable = cacheableColumnsOf(tables, checked)
+      const updated = update(tableStatesOf(tables, checked, trustsRestarts), change)
       return Effect.asVoid(
-        Effect.all([warned, checkDatabaseId(checked.serverInfo), updated, ofRules?.onChecked(found) ?? Effect.void])
+        Effect.all([warned, checkDatabaseId(checked.serverInfo), updated, ofPlain?.onChecked(found) ?? Effect.void])
       )
     })
   return {
     // Invalidates what has other fingerprints than the cache has stored. `backlog` then applies the waiting records.
     start: (backlog) =>
-      Effect.all([ofRules?.start ?? Effect.void, installation.declared.size === 0 ? Effect.void : start(backlog)], {
+      Effect.all([ofPlain?.start ?? Effect.void, installation.declared.size === 0 ? Effect.void : start(backlog)], {
         concurrency: 2,
         discard: true
       }),
-    tables: (includesUncached) => (includesUncached ? tablesOf(rules, latest) : tables),
+    tables: (includesUncached) => (includesUncached ? columnsOf(tables, latest) : cacheable),
     onChecked
   }
 })

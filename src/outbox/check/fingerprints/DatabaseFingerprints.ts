@@ -13,6 +13,7 @@ import * as Names from "../../declare/Names.ts"
 import type { Installation } from "../Installation.ts"
 import * as LostCommits from "../LostCommits.ts"
 import * as ColumnFingerprints from "./ColumnFingerprints.ts"
+import type { Fingerprint } from "./Fingerprint.ts"
 import type * as Reconciler from "./Reconciler.ts"
 
 /**
@@ -37,83 +38,83 @@ export const historyOf = ({ file, serverInfo }: Installation, trustsRestarts: bo
   `${trustsRestarts ? LostCommits.lineageOf(serverInfo) : LostCommits.identityOf(serverInfo)} ${file}`
 
 /**
- * A hash of the server's last recovery, as after a crash, which may have lost commits. The list is empty if the server
- * knows of none, or if restarts are not trusted, since {@link historyOf} then covers recoveries.
+ * A hash of the server's last recovery, as after a crash, which may have lost commits. A clean restart makes the server
+ * forget it, but must invalidate nothing, so it is then undefined, and is not compared. It is also undefined if
+ * restarts are not trusted, since {@link historyOf} then covers recoveries.
  */
-export const recoveryOf = ({ serverInfo }: Installation, trustsRestarts: boolean): ReadonlyArray<string> =>
-  trustsRestarts && serverInfo.recovery !== undefined ? [hash([serverInfo.recovery, serverInfo.startedAt])] : []
+export const recoveryOf = ({ serverInfo }: Installation, trustsRestarts: boolean): string | undefined =>
+  trustsRestarts && serverInfo.recovery !== undefined ? hash([serverInfo.recovery, serverInfo.startedAt]) : undefined
 
 /**
- * Computes each declared table's fingerprints, with the cache keys that hold them, and the `tags` whose expiry
- * invalidates all entries that have read the table. The fingerprints cover, in this order:
- *
- * 1. {@link historyOf}, the last time that a trigger failed to write a record, the transactions that may still commit
- *    that unrecorded change (those **in doubt**), and the table's identity and partitions (`members`). All declarations
- *    (`rules`) of the table share this fingerprint.
- * 2. one declaration's triggers, and which of its columns really have their declared `kinds`, such as `"integer"`
- *    (`exact`). Each declaration has its own key, so that a deploy which declares other columns does not change this
- *    fingerprint.
- * 3. each `ALTER TABLE` that changes values, which fires no trigger
- * 4. the last recovery, if restarts are trusted. A clean restart makes the server forget it, but must invalidate
- *    nothing, so this fingerprint is then omitted rather than changed.
- * 5. this cache's ownership of the queue. Only one cache gets a queue's records, and `mark` is a text that changes when
- *    another cache has taken some.
+ * The fingerprint that all `declarations` of a table share. Besides {@link historyOf}, it covers the table's identity
+ * and partitions (`members`), and the last time that a trigger failed to write a record. Some open transactions may
+ * still commit that unrecorded change, and are **in doubt**. It has the bound on their ids and their number, and so
+ * changes whenever one ends: even a process that starts after the last has ended finds a difference.
  */
+const ofTable = (queue: string, declarations: ReadonlyArray<Rule>, found: Installation, history: string) => {
+  const { declared, inDoubt, lastLoss } = found
+  const members = [...new Set(declarations.map(({ name }) => declared.get(name)?.members ?? ""))].sort()
+  const doubt = inDoubt === undefined ? [] : [inDoubt.below, inDoubt.open]
+  return { key: ReservedKeys.ofOutbox(queue), value: hash([history, lastLoss?.at, members, ...doubt]) }
+}
+
+/**
+ * The fingerprint of one declaration's triggers, and of which columns really have their declared kinds, such as
+ * `"integer"` (`exact`). It has its own key, so that a deploy which declares other columns does not change it.
+ */
+const ofDeclaration = (rule: Rule, found: Installation): Fingerprint => {
+  const { exact, triggers } = found.declared.get(rule.name) ?? {}
+  const kinds = rule.columns.map((column) => rule.kinds?.get(column))
+  const value = hash([triggers, exact?.toSorted(), isReliable(rule, found)])
+  return { key: ReservedKeys.ofOutbox([rule.name, ...kinds].join(":")), value }
+}
+
+/** If this cache owns the queue, the fingerprint that changes when another cache has taken some of its records. */
+const ofOwnership = (queue: string, { ownerStatus }: Installation): ReadonlyArray<Fingerprint> => {
+  const value = ownerStatus.held.get(queue)?.mark
+  return value === undefined ? [] : [{ key: ReservedKeys.ofOutbox(`${queue}/claim`), value }]
+}
+
+/** Each declared table's fingerprints, and the `tags` whose expiry invalidates all entries that have read it. */
 export const tableStatesOf = (
   rules: ReadonlyArray<Rule>,
-  installation: Installation,
+  found: Installation,
   trustsRestarts: boolean
 ): ReadonlyArray<Reconciler.TableState> => {
-  const { declared, lastLoss, inDoubt } = installation
-  const [history, recovery] = [historyOf(installation, trustsRestarts), recoveryOf(installation, trustsRestarts)]
-  // The bound on the ids of the transactions in doubt, and their number. The fingerprint thus changes whenever one
-  // ends, and even a process that starts after the last has ended finds a difference, and invalidates.
-  const unsettled = inDoubt === undefined ? [] : [inDoubt.below, inDoubt.open]
-  // Several declarations may name one table, and so one queue. These maps merge what the catalog says of them.
-  const members = new Map<string, ReadonlyArray<string>>()
-  const columns = new Map<string, ReadonlyArray<string>>()
-  for (const { name } of rules) {
-    const queue = Names.queue(name)
-    const all = [...(members.get(queue) ?? []), declared.get(name)?.members ?? ""]
-    members.set(queue, [...new Set(all)].sort())
-    columns.set(queue, [...(columns.get(queue) ?? []), ...(declared.get(name)?.columns ?? [])])
-  }
+  const [history, recovery] = [historyOf(found, trustsRestarts), recoveryOf(found, trustsRestarts)]
+  const byQueue = Map.groupBy(rules, ({ name }) => Names.queue(name))
   return rules.map((rule) => {
-    const [queue, { exact, triggers } = {}] = [Names.queue(rule.name), declared.get(rule.name)]
-    const kinds = rule.columns.map((column) => rule.kinds?.get(column))
-    const ownership = installation.ownerStatus.held.get(queue)?.mark
+    const queue = Names.queue(rule.name)
+    const declarations = byQueue.get(queue) ?? []
+    const columns = declarations.flatMap(({ name }) => found.declared.get(name)?.columns ?? [])
     return {
       tags: TableTags.keysOfAllReaders(rule),
       fingerprints: [
-        { key: ReservedKeys.ofOutbox(queue), value: hash([history, lastLoss?.at, members.get(queue), ...unsettled]) },
-        {
-          key: ReservedKeys.ofOutbox([rule.name, ...kinds].join(":")),
-          value: hash([triggers, exact?.toSorted(), isReliable(rule, installation)])
-        },
-        ColumnFingerprints.of(queue, columns.get(queue) ?? []),
-        ...recovery.map((value) => ({ key: ReservedKeys.ofOutbox(`${queue}/recovery`), value })),
-        ...(ownership === undefined ? [] : [{ key: ReservedKeys.ofOutbox(`${queue}/claim`), value: ownership }])
+        ofTable(queue, declarations, found, history),
+        ofDeclaration(rule, found),
+        // An `ALTER TABLE` can change values, and fires no trigger.
+        ColumnFingerprints.of(queue, columns),
+        ...(recovery === undefined ? [] : [{ key: ReservedKeys.ofOutbox(`${queue}/recovery`), value: recovery }]),
+        ...ofOwnership(queue, found)
       ],
-      isReliable: isReliable(rule, installation),
-      isNonOwner: isNonOwner(rule, installation)
+      isReliable: isReliable(rule, found),
+      isNonOwner: isNonOwner(rule, found)
     }
   })
 }
 
 /**
- * Compares two readings of the database, to tell whether this process may rely on another's invalidation:
+ * Compares two readings of the database, to tell what this process must do about a table:
  *
- * - `in place`: the earlier database was gone when the later one came. If the cache has the new fingerprints, another
- *   process has invalidated the table, and that is enough.
- * - `moved`: both may have run at once, so this process may have stored old values after such an invalidation.
- * - `rewound`: commits are lost, even if the fingerprints are the same.
+ * - `"in place"`: if its fingerprints have changed, rely on another process's invalidation, or else invalidate it.
+ * - `"moved"`: if they have changed, invalidate it. This process may have stored old values after another has done so.
+ * - `"rewound"`: invalidate it in any case, since commits are lost.
  */
 export const changeOf = (earlier: Installation, later: Installation, trustsRestarts: boolean): Reconciler.Change => {
   // If restarts are trusted, the start of an old copy of the database changes no fingerprint. But the copy has lower
   // transaction ids (`horizon`) until writes have caught up.
   if (trustsRestarts && earlier.serverInfo.startedAt !== later.serverInfo.startedAt && later.horizon < earlier.horizon)
     return "rewound"
-  // After a lost record, each process invalidates for itself, and relies on no fingerprint that another has stored.
-  if (earlier.inDoubt !== undefined) return "moved"
-  return LostCommits.isSuccessor(earlier, later) ? "in place" : "moved"
+  // Old values can be stored while transactions are in doubt, or if the two databases have run side by side.
+  return earlier.inDoubt === undefined && LostCommits.isSuccessor(earlier, later) ? "in place" : "moved"
 }

@@ -2,7 +2,8 @@
  * Invalidates all cache entries that depend on a table of `Outbox.table` when the table's fingerprints change. A
  * fingerprint is a text that changes when a change of the table may have escaped the outbox's triggers, as after a
  * restore or while a trigger was disabled. The cache keeps the fingerprints under which its entries were made, since no
- * process may have seen the change.
+ * process may have seen the change. A fingerprint also **matches** the other values that it `accepts`: that of a
+ * table's columns accepts the value from before a column was added, which outdates no entry.
  *
  * A process compares with the cache only at its start, and when it has seen a fingerprint change itself. So processes
  * that disagree, as those of two databases do, cannot keep invalidating each other.
@@ -65,7 +66,7 @@ export interface TableState {
  *
  * - `"in place"`: the earlier one was gone when this one came. If the cache has the new fingerprints, another process
  *   has invalidated the table, and nobody has stored an old value since.
- * - `"moved"`: both may have run at once, so this process may have stored old values after such an invalidation.
+ * - `"moved"`: this process may have stored old values after such an invalidation, as if both have run at once.
  * - `"rewound"`: commits are lost, whether or not the fingerprints show it.
  */
 export type Change = "in place" | "moved" | "rewound"
@@ -105,15 +106,16 @@ const isSettled = ({ step }: Table) => step === "store" || step === "done"
 const valueIn = ({ fingerprints }: TableState, { key }: Fingerprint) =>
   fingerprints.find((fingerprint) => fingerprint.key === key)?.value
 
-const isSame = (earlier: TableState, later: TableState) =>
+const hasSameValues = (earlier: TableState, later: TableState) =>
   later.fingerprints.every((fingerprint) => fingerprint.value === valueIn(earlier, fingerprint))
 
+/** Whether the entries that were made under the earlier state are valid under the later one. */
 const keepsEntries = (earlier: TableState, later: TableState) =>
   later.isReliable && later.fingerprints.every((fingerprint) => matches(fingerprint, valueIn(earlier, fingerprint)))
 
 /**
- * A fingerprint's `accepts` lets it match other values in the cache too. This removes it from the fingerprints that
- * this process has seen change: only their exact new values show that another process has dealt with that change.
+ * Removes `accepts` from the fingerprints that this process has seen change: only their exact new values in the cache
+ * show that another process has dealt with that change.
  */
 const withExactChanges = (earlier: TableState, later: TableState): TableState => ({
   ...later,
@@ -123,6 +125,22 @@ const withExactChanges = (earlier: TableState, later: TableState): TableState =>
       : { key: fingerprint.key, value: fingerprint.value }
   )
 })
+
+/**
+ * Moves a table to a later state. Its next step is to store fingerprints that still match the earlier ones. Otherwise
+ * it is to compare them after a change `"in place"`, since another process may have invalidated the table, and to
+ * invalidate in any other case. A rewound or unreliable table is always invalidated, and a due invalidation stays due.
+ */
+const advance = (table: Table, later: TableState, change: Change) => {
+  if (change !== "rewound" && keepsEntries(table.tableState, later)) {
+    // A table with a pending step keeps its fingerprints until a later check.
+    if (isSettled(table)) Object.assign(table, { tableState: later, step: "store" })
+    return
+  }
+  const mayRelyOnOthers = change === "in place" && later.isReliable && table.step !== "invalidate"
+  table.tableState = withExactChanges(table.tableState, later)
+  table.step = mayRelyOnOthers ? "compare" : "invalidate"
+}
 
 /** Makes the service that compares, stores and renews the fingerprints. It works until the scope closes. */
 export const make = Effect.fnUntraced(function* ({
@@ -211,6 +229,18 @@ export const make = Effect.fnUntraced(function* ({
     updateMisses()
   })
 
+  /** Logs why tables will be invalidated, if the cache's fingerprints show it. Missing ones of the database do not. */
+  const logDifference = (some: ReadonlyArray<TableState>, stored: ReadonlyMap<string, unknown>) => {
+    const ofDatabase = some.flatMap(({ fingerprints }) => fingerprints)
+    if (ofDatabase.some((one) => !matches(one, stored.get(one.key) ?? one.value)))
+      return Effect.logInfo(stateChangedMessage)
+    if (some.flatMap(ringFingerprintsOf).some((one) => !matches(one, stored.get(one.key))))
+      return Effect.logInfo(ringMessage)
+    // A restart's fingerprint is missing until a process has invalidated the table for it.
+    const hasNewRestart = some.flatMap(restartFingerprintsOf).some(({ key }) => stored.get(key) === undefined)
+    return hasNewRestart ? Effect.logInfo(restartMessage) : Effect.void
+  }
+
   const compare = runStep(
     "compare",
     // With a near cache, the tags are also read from the server: another process may just have invalidated the table,
@@ -218,18 +248,7 @@ export const make = Effect.fnUntraced(function* ({
     (some) =>
       read(fingerprintsOf(some)).pipe(
         Effect.tap(backend.isNear ? TagVersions.read(backend, tagsOf(some), true) : Effect.void),
-        Effect.tap((stored) => {
-          const differs = some
-            .flatMap(({ fingerprints }) => fingerprints)
-            .some((fingerprint) => !matches(fingerprint, stored.get(fingerprint.key) ?? fingerprint.value))
-          if (differs) return Effect.logInfo(stateChangedMessage)
-          const hasMoved = some
-            .flatMap(ringFingerprintsOf)
-            .some((fingerprint) => !matches(fingerprint, stored.get(fingerprint.key)))
-          if (hasMoved) return Effect.logInfo(ringMessage)
-          const isFirst = some.flatMap(restartFingerprintsOf).some(({ key }) => stored.get(key) === undefined)
-          return isFirst ? Effect.logInfo(restartMessage) : Effect.void
-        })
+        Effect.tap((stored) => logDifference(some, stored))
       ),
     (tableState, stored) =>
       fingerprintsOf([tableState]).every((fingerprint) => matches(fingerprint, stored.get(fingerprint.key)))
@@ -295,18 +314,9 @@ export const make = Effect.fnUntraced(function* ({
         // An unreliable table is invalidated at each check, since other processes may store its values until their
         // next check.
         const changed = [...Batch.zip(tables, later)].filter(
-          ([{ tableState }, next]) => change === "rewound" || !next.isReliable || !isSame(tableState, next)
+          ([{ tableState }, next]) => change === "rewound" || !next.isReliable || !hasSameValues(tableState, next)
         )
-        for (const [table, next] of changed) {
-          if (change !== "rewound" && keepsEntries(table.tableState, next)) {
-            // A table with a pending step keeps its fingerprints until a later check.
-            if (isSettled(table)) Object.assign(table, { tableState: next, step: "store" })
-            continue
-          }
-          const tableState = withExactChanges(table.tableState, next)
-          const mayBeDone = change === "in place" && tableState.isReliable && table.step !== "invalidate"
-          Object.assign(table, { tableState, step: mayBeDone ? "compare" : "invalidate" })
-        }
+        for (const [table, next] of changed) advance(table, next, change)
         updateMisses()
         return changed.length === 0 ? Effect.void : runDueSteps
       })

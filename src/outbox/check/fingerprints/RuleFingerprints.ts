@@ -43,7 +43,10 @@ const interval = 60_000
 const message =
   "the rules may have missed changes, so all values that were loaded before are loaded again. With declared tables, only their own values are"
 
-/** A fingerprint's stored JSON. `recovery` identifies PostgreSQL's last recovery, and `era` is the fault epoch. */
+/**
+ * A fingerprint's stored JSON: the hash (`state`), PostgreSQL's last `recovery`, and the fault epoch (`era`). The
+ * recovery is outside the hash because a clean restart makes the server forget it, which must not count as a change.
+ */
 interface Stored {
   readonly state: string
   readonly recovery?: string | undefined
@@ -52,6 +55,16 @@ interface Stored {
 
 const isStored = (json: unknown): json is Stored =>
   isRecord(json) && typeof json.state === "string" && Number.isSafeInteger(json.era)
+
+/** Whether a stored fingerprint shows another hash, or another recovery than one that the server knows of. */
+const differs = (stored: Stored | undefined, state: string | undefined, recovery: string | undefined) =>
+  stored !== undefined && (stored.state !== state || (recovery !== undefined && stored.recovery !== recovery))
+
+/**
+ * When to begin a fault epoch: if a stored fingerprint `"differs"`, also if one is `"missing"` (once this process has
+ * seen a change itself), or `"always"`.
+ */
+type Condition = "differs" | "missing" | "always"
 
 export interface Settings {
   /** Only those of `Outbox.rule`. */
@@ -71,7 +84,7 @@ export interface Settings {
 export const make = Effect.fnUntraced(function* ({ backend, health, installation, rules, trustsRestarts }: Settings) {
   const clock = yield* Clock.Clock
   const contexts = rules.map(({ client }) => (client === undefined ? backend : Service.backendOf(client)).context)
-  // The fault epochs of each cache client that the rules invalidate.
+  /** The fault epochs of each cache client that the rules invalidate. */
   const epochsOfClients = [...new Set(contexts)].flatMap((context) => NodeKeeper.use(context) ?? [])
   const keys = rules.map(({ name }) => ReservedKeys.ofOutbox(`rule/${name}`))
   /**
@@ -91,15 +104,12 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
   }
 
   let latest = installation
-  /**
-   * The pending work: `"compare"` the fingerprints and accept missing ones, `"expect"` them to show a change that this
-   * process has seen, or `"begin"` a fault epoch in any case. Until it is done, this process's loaded entries miss.
-   */
-  let pending: { readonly step: "compare" | "expect" | "begin" } | undefined
+  /** The comparison that is due. Until it is done, this process's loaded entries miss. */
+  let pending: { readonly condition: Condition } | undefined
   let resumeHits: ReadonlyArray<() => void> = []
-  const schedule = (step: "compare" | "expect" | "begin") => {
+  const schedule = (condition: Condition) => {
     if (pending === undefined) resumeHits = epochsOfClients.map((epochs) => epochs.hideLocally(Ledger.everything))
-    pending = { step: pending?.step === "begin" ? "begin" : step }
+    pending = { condition: pending?.condition === "always" ? "always" : condition }
   }
   const finish = () => {
     pending = undefined
@@ -107,39 +117,40 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
   }
   yield* Effect.addFinalizer(() => Effect.sync(finish))
 
-  let isStarting = true
+  /** Adopts the highest stored fault epoch, or begins one above all that the processes have begun. It gives that. */
+  const adoptEpoch = Effect.fnUntraced(function* (stored: ReadonlyArray<Stored | undefined>, beginsNew: boolean) {
+    if (beginsNew)
+      for (const epochs of epochsOfClients) yield* epochs.catchUp(clock.currentTimeMillisUnsafe()) ?? Effect.void
+    const highestStored = Math.max(0, ...stored.map((fingerprint) => fingerprint?.era ?? 0))
+    const highest = Math.max(highestStored, ...epochsOfClients.map(({ latest }) => latest))
+    const epoch = beginsNew ? Ledger.epochAfter(highest, clock.currentTimeMillisUnsafe()) : highestStored
+    // The epoch applies to all keys, since a rule may have named any.
+    for (const epochs of epochsOfClients) epochs.adopt(new Map([[Ledger.everything, epoch]]))
+    return epoch
+  })
+
+  let isFirstComparison = true
   /** Compares the stored fingerprints with the latest check, and begins a fault epoch if changes may be missed. */
   const reconcile = Effect.gen(function* () {
     const [task, found] = [pending, latest]
     const reads = yield* Effect.fromResult(Result.all(yield* backend.getMany(keys, { fresh: true })))
     const stored = reads.map((read) => (read._tag === "Hit" && isStored(read.value) ? read.value : undefined))
-    const [recovery] = recoveryOf(found, trustsRestarts)
-    const outdatedIn = (states: ReadonlyArray<string>) =>
-      stored.map(
-        (fingerprint, at) =>
-          fingerprint &&
-          (fingerprint.state !== states[at] || fingerprint.recovery !== (recovery ?? fingerprint.recovery))
-      )
-    if (isStarting && !outdatedIn(statesOf({ ...found, inDoubt: undefined })).includes(true))
-      settledLoss = found.lastLoss?.at
-    isStarting = false
+    const recovery = recoveryOf(found, trustsRestarts)
+    const anyDiffers = (states: ReadonlyArray<string>) => stored.some((one, at) => differs(one, states[at], recovery))
+    if (isFirstComparison && !anyDiffers(statesOf({ ...found, inDoubt: undefined }))) settledLoss = found.lastLoss?.at
+    isFirstComparison = false
+
     const states = statesOf(found)
-    const outdated = outdatedIn(states)
-    // A missing fingerprint (undefined in `outdated`) counts only if this process has itself seen a change.
     const isMissed =
       task !== undefined &&
-      (task.step === "begin" || outdated.some((is) => is === true || (is === undefined && task.step === "expect")))
-    // The new epoch must exceed all others, so the clients first learn of those that other processes have begun.
-    if (isMissed)
-      for (const epochs of epochsOfClients) yield* epochs.catchUp(clock.currentTimeMillisUnsafe()) ?? Effect.void
-    const known = Math.max(0, ...stored.map((fingerprint) => fingerprint?.era ?? 0))
-    const after = Math.max(known, ...epochsOfClients.map(({ latest }) => latest))
-    const era = isMissed ? Ledger.epochAfter(after, clock.currentTimeMillisUnsafe()) : known
-    // The epoch applies to all keys (`everything`), since a rule may have named any.
-    for (const epochs of epochsOfClients) epochs.adopt(new Map([[Ledger.everything, era]]))
+      (task.condition === "always" ||
+        anyDiffers(states) ||
+        (task.condition === "missing" && stored.includes(undefined)))
+    const epoch = yield* adoptEpoch(stored, isMissed)
     if (isMissed) yield* health.warn(message, rules.map(({ name }) => name).join(", "))
+
     const entries = [...Batch.zip(keys, states)].flatMap(([key, state], at) =>
-      isMissed || stored[at] === undefined ? { key, value: { state, recovery, era }, ttl: Ttl.forever } : []
+      isMissed || stored[at] === undefined ? { key, value: { state, recovery, era: epoch }, ttl: Ttl.forever } : []
     )
     if (pending === task) finish()
     // A fingerprint that is not stored costs the next process another fault epoch.
@@ -163,11 +174,11 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
   // The loops retry a failed comparison, begin an epoch after a rejected record, and compare periodically.
   const loops: ReadonlyArray<Effect.Effect<unknown>> = [
     Effect.all([isUnfinished.await, RealTime.sleep(retryDelay), isUnfinished.close, settle]),
-    Effect.all([hasRejected.await, hasRejected.close, Effect.sync(() => schedule("begin")), settle, pause]),
+    Effect.all([hasRejected.await, hasRejected.close, Effect.sync(() => schedule("always")), settle, pause]),
     Effect.andThen(pause, settle)
   ]
   for (const loop of loops) yield* Fibers.forkScoped(Effect.withTracerEnabled(Effect.forever(loop), false))
-  schedule("compare")
+  schedule("differs")
 
   return {
     start: settle,
@@ -175,14 +186,14 @@ export const make = Effect.fnUntraced(function* ({ backend, health, installation
       Effect.suspend(() => {
         const [change, before] = [changeOf(latest, found, trustsRestarts), latest]
         latest = found
-        const [recovery] = recoveryOf(found, trustsRestarts)
+        const recovery = recoveryOf(found, trustsRestarts)
         const isSame =
           statesOf(found).join() === statesOf(before).join() &&
-          (recovery === undefined || recovery === recoveryOf(before, trustsRestarts)[0])
+          (recovery === undefined || recovery === recoveryOf(before, trustsRestarts))
         if (isSame && change !== "rewound") return Effect.void
-        // "in place": the earlier database was gone when this one came, so another process's new epoch will do. Else
-        // this process may have cached old rows even after that epoch began, or commits were lost ("rewound").
-        schedule(change === "in place" ? "expect" : "begin")
+        // The change is "in place" (the earlier database was gone when this one came, so another process's new epoch
+        // will do), "moved" (this process may have cached old rows even after that), or "rewound" (commits are lost).
+        schedule(change === "in place" ? "missing" : "always")
         return Effect.asVoid(settle)
       })
   }

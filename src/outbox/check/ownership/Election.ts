@@ -14,7 +14,8 @@
  * A cache is known by a random id that is stored in it, so a cache that is emptied may lose its id. A **check** is a
  * layer's periodic look at the database, in which it also reports there as running.
  *
- * An `Ownership` is a stored format, in which it is called a `claim`, the owners `holders`, and a fingerprint `mark`.
+ * The database keeps each `Ownership` in an unlogged table, which a crash or a failover empties. Its JSON is a stored
+ * format, in which it is called a `claim`, the owners `holders`, and a fingerprint `mark`.
  */
 import * as TagIds from "../../../cache/tags/TagIds.ts"
 import { timeLimits } from "../../../tables/connection/TimeLimits.ts"
@@ -54,7 +55,7 @@ export interface QueueRow {
 }
 
 /** What a layer knows beyond one queue's row. */
-export interface LayerHistory {
+interface LayerHistory {
   /** Another cache that is running, and owns another of the layer's queues. */
   readonly otherOwner?: Owner | undefined
   /** The queue's ownership as of the layer's last check. */
@@ -103,8 +104,8 @@ const withNewFingerprints = (holders: ReadonlyArray<Owner>) =>
   holders.map((owner) => ({ ...owner, mark: TagIds.random() }))
 
 /**
- * A crash or a failover empties the unlogged table, so a layer puts back the ownership that it remembers. A layer whose
- * cache was the owner does so even if another cache has created a new ownership meanwhile.
+ * Puts back the ownership that a layer remembers, if the database has lost it. A layer whose cache was the owner does
+ * so even if another cache has created a new ownership meanwhile.
  */
 const restored = (stored: Ownership | undefined, remembered: Ownership | undefined, own: LayerCache) => {
   if (stored === undefined || remembered === undefined || stored.created <= remembered.created)
@@ -114,60 +115,84 @@ const restored = (stored: Ownership | undefined, remembered: Ownership | undefin
   return wasOwner && isForeign ? { ...remembered, holders: withNewFingerprints(remembered.holders) } : stored
 }
 
+/** The ownership in which `owner` follows these earlier owners. Without any, nobody needs an announcement. */
+const ownedBy = ({ created }: Ownership, owner: Owner, earlier: ReadonlyArray<Owner>): Ownership => ({
+  created,
+  holders: [...earlier.toSpliced(maxEarlier - 1, Math.max(earlier.length - maxEarlier, 0)), owner],
+  isTaking: earlier.length === 0
+})
+
+/** Whether a cache has a running layer whose last check was after `time`. */
+const hasRunSince = ({ running }: QueueRow, id: string | undefined, time: number) =>
+  running.some(({ cache, seen }) => cache === id && seen > time)
+
+const isRunning = (row: QueueRow, owner: Owner | undefined) => hasRunSince(row, owner?.cache, -Infinity)
+
+/**
+ * A cache inside a process takes a queue whose owner does not run. A `GhostDBMemory` ends with its process, and never
+ * returns. So it keeps the queue from another only while it reports as running, and is then dropped from the list, so
+ * that a series of such caches pushes out no cache on a server.
+ */
+const takeOverInProcess = (row: QueueRow, ownership: Ownership, candidate: Owner, now: number) => {
+  const current = ownership.holders.at(-1)
+  if (isRunning(row, current) || hasRunSince(row, current?.memory, now - timeLimits.ownership)) return ownership
+  const onServers = ownership.holders.filter(({ cache }) => cache !== inProcess)
+  return ownedBy(ownership, candidate, onServers)
+}
+
+/**
+ * A cache that was emptied while none of its layers ran has lost its id. So it takes the place of one of the `others`
+ * with the same address, if that has made no check after `time`. It may still count as running, since a killed layer
+ * does so for its whole `pollInterval`.
+ */
+const replaceEmptied = (
+  row: QueueRow,
+  ownership: Ownership,
+  candidate: Owner,
+  others: ReadonlyArray<Owner>,
+  time: number
+) => {
+  const at = others.findLastIndex(({ address }) => address !== undefined && address === candidate.address)
+  const emptied = others[at]
+  if (emptied === undefined || hasRunSince(row, emptied.cache, time)) return undefined
+  return ownedBy(ownership, { ...candidate, since: emptied.since }, others.slice(0, at + 1))
+}
+
 /**
  * The ownership after a layer's check, which is the same object if nothing changes. The cache stays or becomes the
  * owner if it is the `heir`, is listed and has not left, replaces an emptied cache, or finds no owner running.
  */
-export const next = (found: QueueRow, ownCache: LayerCache, now: number, known: LayerHistory): Ownership => {
-  const { address, id, memory, owns } = ownCache
-  const { heir, running } = found
+export const next = (row: QueueRow, ownCache: LayerCache, now: number, known: LayerHistory): Ownership => {
+  const { address, id, memory, owns: isOwnId } = ownCache
   const newcomer = { cache: id, address, memory, since: now, seen: now }
-  const ownership = restored(found.claim, known.remembered, ownCache)
-  // The first owner has no fingerprint, so the entries from before queues had owners stay valid. A preview deploy may
-  // declare a new table before production does, so it only stands in for the owner of its other queues.
-  const otherOwners = known.otherOwner === undefined ? [] : [known.otherOwner]
-  if (ownership === undefined)
-    return { created: now, holders: [...withNewFingerprints(otherOwners), newcomer], isTaking: true }
-  const { created, holders } = ownership
-  const ownedBy = (owner: Owner, earlier: ReadonlyArray<Owner>): Ownership => ({
-    created,
-    holders: [...earlier.toSpliced(maxEarlier - 1, earlier.length - maxEarlier), owner],
-    isTaking: earlier.length === 0
-  })
-
-  const at = holders.findLastIndex((owner) => isOwn(ownCache, owner))
-  const own = holders[at]
-  const self = own === undefined ? { ...newcomer, mark: TagIds.random() } : { ...own, address, seen: now }
-  // The heir gets the queue for good. The current owner only renews its `seen`. A former owner that is back in time
-  // drops those who have stood in for it.
-  if (heir !== null && owns(heir)) return ownedBy({ ...self, cache: heir }, [])
-  if (own !== undefined && at === holders.length - 1)
-    return now - own.seen < seenInterval ? ownership : { ...ownership, holders: holders.with(at, self) }
-  if (own !== undefined && !hasLeft(own, now)) return ownedBy(self, holders.slice(0, at))
-  // Until the cache has said which of the listed ids are its own, it takes the queue from nobody.
-  if (holders.some(({ cache }) => owns(cache) === undefined)) return ownership
-
-  const hasRunSince = ({ cache }: Owner, time: number) => running.some((one) => one.cache === cache && one.seen > time)
-  const hasNoRunningOwner = !holders.slice(-1).some((owner) => hasRunSince(owner, -Infinity))
-  if (id === inProcess) {
-    // A GhostDBMemory ends with its process, and never returns. So another one keeps the queue only while it reports as
-    // running, and is then dropped from the list, so that a series of such caches pushes out no cache on a server.
-    const isKept = running.some(
-      ({ cache, seen }) => cache === holders.at(-1)?.memory && seen > now - timeLimits.ownership
-    )
-    const onServers = holders.filter(({ cache }) => cache !== inProcess)
-    return hasNoRunningOwner && !isKept ? ownedBy(self, onServers) : ownership
+  const ownership = restored(row.claim, known.remembered, ownCache)
+  if (ownership === undefined) {
+    // The first owner has no fingerprint, so the entries from before queues had owners stay valid. A preview deploy may
+    // declare a new table before production does, so it only stands in for the owner of its other queues.
+    const earlier = known.otherOwner === undefined ? [] : withNewFingerprints([known.otherOwner])
+    return { created: now, holders: [...earlier, newcomer], isTaking: true }
   }
 
-  // A cache that was emptied while none of its layers ran has lost its id. So it takes the place of a listed
-  // owner with the same address, if that has made no check since this layer began, nor within `timeLimits.ownership`.
-  // That owner may still count as running, since a killed layer does so for its whole `pollInterval`.
-  const others = holders.filter((owner) => owner !== own && (hasRunSince(owner, -Infinity) || !hasLeft(owner, now)))
-  const formerIndex = others.findLastIndex((owner) => address !== undefined && owner.address === address)
-  const former = others[formerIndex]
-  if (former !== undefined && !hasRunSince(former, Math.min(now - timeLimits.ownership, known.began)))
-    return ownedBy({ ...self, since: former.since }, others.slice(0, formerIndex + 1))
-  return hasNoRunningOwner ? ownedBy({ ...self, since: now }, others) : ownership
+  // `listed` is this cache's entry among the owners, if it has one, and `candidate` the entry that it would get now.
+  const { holders } = ownership
+  const at = holders.findLastIndex((owner) => isOwn(ownCache, owner))
+  const listed = holders[at]
+  const candidate = listed === undefined ? { ...newcomer, mark: TagIds.random() } : { ...listed, address, seen: now }
+  // The heir gets the queue for good.
+  if (row.heir !== null && isOwnId(row.heir)) return ownedBy(ownership, { ...candidate, cache: row.heir }, [])
+  // The current owner only renews its `seen`.
+  if (listed !== undefined && at === holders.length - 1)
+    return now - listed.seen < seenInterval ? ownership : { ...ownership, holders: holders.with(at, candidate) }
+  // An earlier owner that is back in time drops those who have stood in for it.
+  if (listed !== undefined && !hasLeft(listed, now)) return ownedBy(ownership, candidate, holders.slice(0, at))
+  // Until the cache has said which of the listed ids are its own, it takes the queue from nobody.
+  if (holders.some(({ cache }) => isOwnId(cache) === undefined)) return ownership
+  if (id === inProcess) return takeOverInProcess(row, ownership, candidate, now)
+
+  const others = holders.filter((owner) => owner !== listed && (isRunning(row, owner) || !hasLeft(owner, now)))
+  const replaced = replaceEmptied(row, ownership, candidate, others, Math.min(now - timeLimits.ownership, known.began))
+  if (replaced !== undefined) return replaced
+  return isRunning(row, holders.at(-1)) ? ownership : ownedBy(ownership, { ...candidate, since: now }, others)
 }
 
 /** The first of these queues' owners that runs, and is known to be another cache. */

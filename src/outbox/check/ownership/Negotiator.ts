@@ -3,9 +3,10 @@
  * `Outbox.table` has a queue of change records, which triggers write for changed rows. Whoever invalidates a record's
  * entries deletes the record, so a queue can serve only one cache, its **owner**. `Election.ts` decides which.
  *
- * The database names an owner by a random **id**, which a layer has made up and stored in its cache. So a layer learns
- * whether an owner is its own cache by looking for that id there (`ids.exchange`, which also puts back its own ids that
- * the cache has lost). Caches inside a process all have the id `Election.inProcess`.
+ * The database names an owner by a random **id**. Each layer makes one up (`ids.id`), and stores it in its cache, so a
+ * cache that several layers use has several ids. A layer learns whether an owner is its own cache by looking for that
+ * id there: `ids.exchange` does so, and puts back the ids that the cache has lost, and `ids.owns` has the answers.
+ * Caches inside a process all have the id `Election.inProcess`.
  *
  * It queries only along with the layer's checks of the catalog, so that it wakes no sleeping database. No clock decides
  * about correctness: an ownership that lapses can only go to another cache. That raises the **epoch**, a number in the
@@ -48,7 +49,7 @@ export interface Settings {
   readonly pollInterval: number
 }
 
-export interface Updated {
+interface Updated {
   /** Which queues this cache owns. It is valid after a failure too. */
   readonly ownerStatus: OwnershipState.OwnerStatus
   readonly exit: Exit.Exit<void, QueryError>
@@ -78,6 +79,7 @@ const waitBriefly = <E>(work: Effect.Effect<unknown, E>, millis: number) =>
     RealTime.joinWithin(fiber, Math.max(Math.ceil(millis), 0))
   )
 
+/** The remedy for a non-owner, which messages call a guest. A claim is an ownership, and the `heir` its next owner. */
 const advice = (schema: string, id: string, queues: ReadonlyArray<string>) =>
   "If both caches are meant to stay, give each a name in the option cache of Outbox.table" +
   (id === Election.inProcess
@@ -127,28 +129,27 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
     askCache: (work: Effect.Effect<void>) => Effect.Effect<void>
   ) {
     if (!installation.hasOwnership) return OwnershipState.onNoTable(state)
-    // If a table's triggers are broken and another table writes to the same queue, the records there belong to another
-    // program. Such queues are left alone.
+    // The queues whose records belong to another program are left alone.
     const foreign = SharedQueues.foreign(installation)
     const queues = [...new Set(tables.map(({ name }) => Names.queue(name)))].filter((one) => !foreign.includes(one))
     state = OwnershipState.onTableFound(state, queues)
-    let proposal: { held: object; epoch?: string; changes?: object } = { held: OwnershipState.runningIds(state) }
+    let proposal: { held: object; epoch?: string; changes?: object } = { held: OwnershipState.idsByOwnedQueue(state) }
     while (true) {
       const answer = yield* send(installation.schema, { ...proposal, queues })
       if (answer === null) return OwnershipState.onNoTable(state)
       state = OwnershipState.onDatabaseAnswer(state, answer, queues)
+      // A layer that owns all its queues knows their owners' ids already, and need not wait for the cache.
       const ownsAll = state.ownerStatus.unowned.length === 0
-      if (!ownsAll) yield* askCache(ids.exchange(OwnershipState.idsIn(state)))
+      if (!ownsAll) yield* askCache(ids.exchange(OwnershipState.listedIds(state)))
       state = OwnershipState.onCacheAnswer(state)
 
-      // `proposed` is the state if the database accepts the election's choices. `held` has the queues that this cache
-      // then owns, and `changes` the ownerships that differ from the database's.
+      // `proposed` is the state if the database accepts the election's choices, of which `changes` are new to it.
       const proposed = OwnershipState.withProposal(state, answer, toAnnounce)
-      const [held, changes] = [OwnershipState.runningIds(proposed), OwnershipState.changesOf(proposed)]
+      const [held, changes] = [OwnershipState.idsByOwnedQueue(proposed), OwnershipState.changesOf(proposed)]
       // A non-owner's warning tells the user to hand the queues to `ids.id`. So that id is stored too, for the cache's
       // other processes to recognize.
-      const named = [...new Set([...Object.values(held), ...(proposed.ownerStatus.unowned.length > 0 ? [ids.id] : [])])]
-      if (!ownsAll) yield* askCache(ids.store(named))
+      const advised = proposed.ownerStatus.unowned.length > 0 ? [ids.id] : []
+      if (!ownsAll) yield* askCache(ids.store([...new Set([...Object.values(held), ...advised])]))
       if (changes.length === 0 && JSON.stringify(held) === JSON.stringify(proposal.held)) return proposed
       proposal = { held, epoch: answer.epoch, changes: Object.fromEntries(changes) }
     }
@@ -189,7 +190,8 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
   yield* Effect.addFinalizer(() => {
     if (reported === undefined) return Effect.void
     const isAwake = Fibers.now(clock) - reported.at < timeLimits.check
-    const steps = [ids.store(OwnershipState.idsIn(state)), isAwake ? send(reported.schema, { held: {} }) : Effect.void]
+    const stored = ids.store(OwnershipState.listedIds(state))
+    const steps = [stored, isAwake ? send(reported.schema, { held: {} }) : Effect.void]
     return waitBriefly(Effect.all(steps, { concurrency: "unbounded" }), timeLimits.startup)
   })
 
@@ -197,9 +199,9 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
   const run: Negotiator["run"] = (check) =>
     Effect.gen(function* () {
       yield* pause
-      const named = OwnershipState.idsIn(state)
-      yield* ids.exchange(state.ownerStatus.unowned.length > 0 ? named : named.filter(ids.owns))
-      if (OwnershipState.isOutdated(state)) yield* check
+      const listed = OwnershipState.listedIds(state)
+      yield* ids.exchange(state.ownerStatus.unowned.length > 0 ? listed : listed.filter(ids.owns))
+      if (OwnershipState.shouldRenegotiate(state)) yield* check
     }).pipe(
       Effect.catchCause((cause) => health.failed("the ownership of its tables cannot be checked", cause)),
       Effect.forever

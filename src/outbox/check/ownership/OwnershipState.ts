@@ -1,16 +1,18 @@
 /**
- * What a running `Outbox.layer` knows of the owners of its queues, as an immutable value with its transitions. Each
- * table of `Outbox.table` has a queue of change records, which triggers write for changed rows, and only one cache, its
- * owner, may delete them. The database has an `Ownership` for each queue (stored as `claim`), whose `holders` are the
- * earlier owners and then the current one. Its `heir` is the cache that an administrator has named as the next owner.
- * Before an owner deletes records, it **announces** that in the ownership (`isTaking`), so that an earlier owner which
- * gets the queue back can tell that it has missed changes.
+ * What a running `Outbox.layer` knows of who owns its queues, as an immutable value with its transitions. Each table of
+ * `Outbox.table` has a queue of change records, which triggers write for changed rows. Say production and a laptop use
+ * one database, each with its own cache. Whoever invalidates a record's entries deletes it, so the queue can serve only
+ * one cache, its **owner**. While production is down and the laptop's cache "b" has taken over, the queue's row is:
  *
- * The database names a cache by a random id, which is stored in that cache, so only the cache can tell whether an id is
- * its own. A layer therefore repeats three steps until the database agrees (`Negotiator.ts`): it reads the ownerships
- * ({@link onDatabaseAnswer}), asks its cache which of their ids are stored there ({@link onCacheAnswer}), and proposes
- * the next ownerships ({@link withProposal}). `Election.ts` chooses those: mainly, a cache keeps its queue while it has
- * a running layer, and otherwise another cache stands in until it returns.
+ *     { claim: { holders: [{ cache: "a" }, { cache: "b" }], isTaking: false }, heir: null, running: [{ cache: "b" }] }
+ *
+ * `claim` is the stored name of the ownership, and its last holder is the owner. Before "b" deletes a record, it
+ * **announces** that by `isTaking`, so that "a" can tell on its return that it has missed changes. An administrator
+ * can name the next owner as `heir`.
+ *
+ * "a" and "b" stand for random ids, which are stored in the caches, so only a cache can tell whether an id is its own.
+ * A layer therefore repeats three steps until the database agrees: it reads the rows ({@link onDatabaseAnswer}), asks
+ * its cache about their ids ({@link onCacheAnswer}), and proposes the next ownerships ({@link withProposal}).
  */
 import * as Election from "./Election.ts"
 
@@ -33,7 +35,7 @@ export interface OwnershipState {
   /** The layer's cache. `owns(id)` says whether the id is this cache's, or undefined until the cache has answered. */
   readonly ownCache: Election.LayerCache
   readonly ownerStatus: OwnerStatus
-  /** The database's last answer for each queue: its ownership, its heir, and its owners' `running` layers. */
+  /** The database's last answer for each queue. */
   readonly rows: ReadonlyMap<string, Election.QueueRow>
   /** The ownerships with which the layer has last agreed. It puts them back after a crash of the database. */
   readonly agreed: ReadonlyMap<string, Election.Ownership>
@@ -73,7 +75,7 @@ const ownerStatusOf = (
 }
 
 /** The ids to ask the cache about: all owners and heirs, except `inProcess`, the id of any cache inside a process. */
-export const idsIn = ({ rows }: OwnershipState): ReadonlyArray<string> => {
+export const listedIds = ({ rows }: OwnershipState): ReadonlyArray<string> => {
   const all = [...rows.values()].flatMap(({ claim, heir }) => [
     ...(claim?.holders.map(({ cache }) => cache) ?? []),
     heir
@@ -81,7 +83,7 @@ export const idsIn = ({ rows }: OwnershipState): ReadonlyArray<string> => {
   return [...new Set(all)].filter((id): id is string => id !== null && id !== Election.inProcess)
 }
 
-const cacheAnswersOf = (self: OwnershipState) => idsIn(self).map(self.ownCache.owns).join()
+const cacheAnswersOf = (self: OwnershipState) => listedIds(self).map(self.ownCache.owns).join()
 
 export const initial = (ownCache: Election.LayerCache): OwnershipState => ({
   ownCache,
@@ -125,7 +127,7 @@ export const withProposal = (
   toAnnounce: ReadonlyArray<string>
 ): OwnershipState => {
   const { began, ownCache } = self
-  // If another running cache owns one of this layer's queues, this cache only stands in for it in a new queue.
+  // A queue without an owner lists this other cache first, so that it can take that queue over too.
   const otherOwner = Election.otherOwnerIn(self.rows.values(), ownCache)
   const agreed = new Map<string, Election.Ownership>()
   for (const [queue, row] of self.rows) {
@@ -141,11 +143,11 @@ export const changesOf = ({ agreed, rows }: OwnershipState): ReadonlyArray<reado
   [...agreed].filter(([queue, ownership]) => ownership !== rows.get(queue)?.claim)
 
 /**
- * For each owned queue, the id under which the layer tells the database that the owner is still running. `inProcess` is
- * never reported, so that a cache inside a process gives way to any cache on a server. The in-memory cache
- * `GhostDBMemory` reports under a second id, `memory`, which only other caches of its kind heed.
+ * For each owned queue, the id under which the layer tells the database that the owner is still running. All caches
+ * inside a process have the id `inProcess`, which is never reported, so that they give way to any cache on a server.
+ * Among them, `GhostDBMemory` reports a second id of its own, `memory`, which only other caches of its kind heed.
  */
-export const runningIds = ({ ownCache, ownerStatus }: OwnershipState): Readonly<Record<string, string>> => {
+export const idsByOwnedQueue = ({ ownCache, ownerStatus }: OwnershipState): Readonly<Record<string, string>> => {
   const ids = [...ownerStatus.held].map(([queue, { cache }]) => [queue, ownCache.memory ?? cache])
   return Object.fromEntries(ids.filter(([, id]) => id !== Election.inProcess))
 }
@@ -157,5 +159,5 @@ export const certainlyUnowned = ({ rows, ownCache, ownerStatus }: OwnershipState
   )
 
 /** Whether the layer lacks a queue, and its cache has since answered for an id, so that it should negotiate again. */
-export const isOutdated = (self: OwnershipState): boolean =>
+export const shouldRenegotiate = (self: OwnershipState): boolean =>
   self.ownerStatus.unowned.length > 0 && cacheAnswersOf(self) !== self.cacheAnswers
