@@ -176,7 +176,8 @@ export const start = Effect.fnUntraced(function* (settings: Settings): Effect.fn
   yield* Notifications.start({ sql, listen, pollInterval, rules, withoutNotify, wake: polls.wake })
 
   // `trusted.start` invalidates the tables that may have missed changes, and then waits for the changes that were made
-  // while no process ran. Otherwise the first reads would get old values, and a short program would end too soon.
+  // while no process ran. Otherwise the first reads would get old values, and a short program would end before it had
+  // applied those changes.
   const started = yield* Fibers.forkScoped(trusted.start(Effect.andThen(negotiator.decided, waits.all)))
   yield* Effect.exit(RealTime.joinWithin(started, startTimeLeft))
 })

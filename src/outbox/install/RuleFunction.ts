@@ -200,7 +200,7 @@ const giveUp = (schema: string, rule: Rule) => `
  * Creates a rule's trigger function, in the migration's block, whose variable `root` is the rule's table. It runs with
  * its owner's rights, so that other programs need no rights on the table of records. With `notifies`, each record also
  * sends a `NOTIFY`. In its SQL, `list` is the transaction's list ({@link tooMany}), `note` the data of the next record,
- * and `packs` a cursor that is opened only for a statement whose rows do not fit into one record.
+ * and `packs` a cursor that is opened only for `TRUNCATE`, or if the rows do not fit into one record.
  *
  * Each turn of the loop runs one of two inserts. A write inside an exception block is a subtransaction, and more than
  * 64 of those slow the whole server down. So only a transaction's first record is written there, by the first insert.

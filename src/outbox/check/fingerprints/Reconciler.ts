@@ -66,7 +66,7 @@ export interface TableState {
  *
  * - `"in place"`: the earlier one was gone when this one came. If the cache has the new fingerprints, another process
  *   has invalidated the table, and nobody has stored an old value since.
- * - `"moved"`: this process may have stored old values after such an invalidation, as if both have run at once.
+ * - `"moved"`: this process may have stored old values after such an invalidation, as when both have run at once.
  * - `"rewound"`: commits are lost, whether or not the fingerprints show it.
  */
 export type Change = "in place" | "moved" | "rewound"
