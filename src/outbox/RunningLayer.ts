@@ -134,7 +134,6 @@ const makeWaits = Effect.fnUntraced(function* (
   polls: Effect.Success<ReturnType<typeof startPolls>>
 ) {
   const skipsUpdates = rules.some(({ ignoredColumns }) => ignoredColumns !== undefined)
-  // `waitFrom(id)` waits for the transactions from that id on, and `fromNow()` for those that begin after the call.
   const { waitFrom, ...waits } = yield* WriterWaits.make({ ...polls, health, query, watch, skipsUpdates })
   // With `ignoredColumns`, an update may leave no record because an earlier one has written the same value. So a
   // writer without records still waits for those of earlier writers.

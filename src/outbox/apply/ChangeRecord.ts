@@ -10,7 +10,6 @@ export interface PrimaryKey {
   readonly noted: string
 }
 
-/** A record's primary key, with the rule whose queue it is in. */
 export interface KeyAndRule extends PrimaryKey {
   readonly rule: string
 }
@@ -34,7 +33,6 @@ export interface PreCommitRecord {
 
 /** A record that a process has fetched in order to apply it. */
 export interface TakenRecord extends ChangeRecord, KeyAndRule {
-  /** The id of the record's transaction. */
   readonly xid: string
   /** Whether its transaction has a postponed record of an earlier rule. It must be applied again after that one. */
   readonly isOutOfOrder: boolean
@@ -50,7 +48,6 @@ export interface RecordUpdate extends KeyAndRule {
   readonly error: string | undefined
 }
 
-/** A record's primary key as a text, for maps and sets. */
 export const keyText = ({ id, noted }: PrimaryKey): string => `${id} ${noted}`
 
 export const rowsOf = (data: unknown): ReadonlyArray<string> =>

@@ -14,7 +14,7 @@ const configOf = (client: object): Config | undefined =>
     ? Object(client.config)
     : undefined
 
-/** The server and database that a URL names. One that cannot be parsed, as for a socket, counts as the host. */
+/** A URL that cannot be parsed, as for a socket, counts as the host. */
 const targetOf = (text: string): ConnectionTarget => {
   if (!URL.canParse(text)) return { host: text }
   const { hostname, pathname, port, searchParams, username } = new URL(text)

@@ -83,7 +83,6 @@ export interface Settings {
 }
 
 export interface Drain {
-  /** Runs until it is interrupted. */
   readonly run: Effect.Effect<never, never, Scope.Scope>
   /** Wakes the loop, because there may be new records. */
   readonly wake: Effect.Effect<unknown>
@@ -107,9 +106,8 @@ export const make = Effect.fnUntraced(function* ({
     health.failed("a poll for changes has failed, and will be retried", cause)
 
   /**
-   * A transaction's records are applied in the order of the rules. This waits until the workers of the rules before
-   * this lane's have finished their batches, or for `retryDelay` in case one hangs. A lane of new records does not wait
-   * for lanes of postponed ones.
+   * A transaction's records are applied in the order of the rules. So this waits for the batches of earlier rules, or
+   * for `retryDelay` in case one hangs. A lane of new records does not wait for lanes of postponed ones.
    */
   const afterEarlier = ({ earlier, isPostponed }: Lane) => {
     const ahead = [...workers].filter(([lane]) => earlier.includes(lane.rule) && (isPostponed || !lane.isPostponed))
@@ -119,14 +117,10 @@ export const make = Effect.fnUntraced(function* ({
     )
   }
 
-  /**
-   * Takes and applies one batch of a lane, and a second batch if records had to wait for earlier rules. After a full
-   * batch, the next poll comes at once.
-   */
+  /** Applies one batch of a lane, and a second if records were blocked by those of earlier rules. */
   const work = (found: PendingLane) =>
     Effect.gen(function* () {
       let batch = yield* batches.applyLane(found)
-      // `isBlocked`: some records had to wait for those of an earlier rule. `isFull`: more records probably wait.
       if (batch.isBlocked && !(batch.isFull && batch.hasProgressed)) {
         yield* afterEarlier(found.lane)
         batch = yield* batches.applyLane(found)
@@ -176,7 +170,7 @@ export const make = Effect.fnUntraced(function* ({
   const poll = Effect.fnUntraced(function* (isSweep: boolean) {
     const askedAt = RealTime.now()
     const result = yield* isSweep ? lanes.sweep : lanes.poll
-    // `found` has the lanes with records. `needsPerLane` says that the records are many, or that some are postponed.
+    // `needsPerLane` says that the records are many, or that some are postponed.
     const { found, isPartial, needsPerLane } = result
     if (isSweep) sweeps.onSweepSucceeded()
     if (found.length > 0 && !needsPerLane && !batches.hasWaited(slowCacheMillis)) {

@@ -17,7 +17,7 @@ import type { Records } from "./Records.ts"
 
 /**
  * Fences the writes of `records`: each leaves out other caches' queues, and is repeated if the epoch has changed. A
- * record's `rule` names its queue. `watch` holds the owners as last read, and its two checks read them again.
+ * record's `rule` names its queue.
  */
 export const around = (records: () => Records, watch: CatalogWatch): (() => Records) => {
   const write = Effect.fnUntraced(function* <A extends { readonly rule: string }>(
@@ -41,7 +41,7 @@ export const around = (records: () => Records, watch: CatalogWatch): (() => Reco
     remove: (keys) => write(keys, (own) => records().remove(own)),
     update: (updates) => write(updates, (own) => records().update(own))
   }
-  // This is computed anew when the state of `watch` changes. An outbox without an ownership table has no epoch.
+  // An outbox without an ownership table has no epoch.
   return derived(watch, ({ ownerStatus }) =>
     ownerStatus.epoch === undefined ? records() : { ...records(), ...writes }
   )

@@ -20,7 +20,6 @@ import * as Peek from "./Peek.ts"
 import { type Fence, snapshotColumns } from "./QueryGuards.ts"
 import { batchSize, leased } from "./RecordLeases.ts"
 
-/** What a query's text depends on. */
 interface QueryVariant extends Peek.Extent {
   readonly schema: string
   /** An expression whose value changes when a migration alters the outbox, or the server restarts. */
@@ -62,7 +61,6 @@ const reading = (variant: QueryVariant, fields: string) =>
     `array_to_json(array(${Peek.query(recordsOf(variant), variant, fields, isNotSerializable)}))::text as seen`
   )
 
-/** The peek of a poll. It also reads the records' ages. */
 const poll = (variant: QueryVariant): string => reading(variant, Peek.json({ age: Peek.age }))
 
 /** The peek of a writer that waits after its commit. It also reads the records that may be taken without a lease. */
@@ -112,7 +110,6 @@ const remove = (variant: QueryVariant): string => {
   const records = recordsOf(variant)
   const matchesGiven = `coalesce(note.noted = given.noted, note.rule = given.rule and note.data = given.data)
     and (is_unleased is null or due <= now())`
-  // `from … where …` for the records whose ids lie between `given.id` and itself.
   const fromMatching = Peek.byId(records, "given.id", "given.id", lockable(variant, matchesGiven))
   return `with found as materialized (
       select address from jsonb_to_recordset(${variant.fence?.records ?? "$1::text"}::jsonb)

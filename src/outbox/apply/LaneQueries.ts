@@ -65,10 +65,7 @@ export interface LaneQueries {
   ) => Query<Batch>
 }
 
-/**
- * The column that orders a queue, and the condition for its rows between the positions `low` and `high`, which are
- * transaction ids. Only the rows of transactions with an id below `before` count. The bounds are SQL expressions.
- */
+/** The column that orders a queue, and the condition for a part of it. The bounds are SQL expressions. */
 const queueSql = (isPostponed: boolean, low: string, high: string, before: string) => {
   const position = isPostponed ? "postponed" : "xid"
   const isInQueue = `postponed is ${isPostponed ? "not null" : "null"}`

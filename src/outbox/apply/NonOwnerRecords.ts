@@ -18,7 +18,6 @@ export interface Settings {
   /** Each rule, which maps a table's changed rows to cache entries, with the back end that holds those entries. */
   readonly targets: ReadonlyArray<Target>
   readonly records: () => Records
-  /** Knows which rules' records may belong to another cache (`unowned`). */
   readonly watch: CatalogWatch
 }
 
@@ -40,8 +39,6 @@ export const apply = Effect.fnUntraced(function* (
       rows: found?.flatMap(({ rows, rule }) => (rule === target.rule.name ? rows : [])) ?? [unknownRows]
     }))
   let reason: string | undefined
-  // `prepare` pairs each change with the effect that invalidates its entries. Those run in the order of the rules,
-  // since a rule's values may be computed from those of earlier rules. Each step says whether it has reached the cache.
   yield* inOrder(yield* prepare(changes.filter(({ rows }) => rows.length > 0)), ([, applying]) =>
     Effect.map(applying, ({ outage }) => {
       reason ??= outage?.message

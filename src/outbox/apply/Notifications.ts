@@ -17,7 +17,7 @@ import { describe, named, type Rule } from "../../tables/declare/Rule.ts"
 import * as Listen from "../connection/Listen.ts"
 import * as Names from "../declare/Names.ts"
 
-/** The default of `pollInterval`, in milliseconds. */
+/** In milliseconds. */
 export const defaultPollInterval = 200
 
 /** After this many polls without a notification, the layer listens on a new connection. */
@@ -77,9 +77,8 @@ export const start = Effect.fnUntraced(function* (settings: Settings): Effect.fn
 })
 
 /**
- * Runs `LISTEN` until no notification has come for `maxPollsWithoutNotify` poll intervals. Commits from before the
- * `LISTEN` are not announced, and not every client tells when it has taken effect. So the layer sends itself a
- * `NOTIFY`, at growing intervals, until it hears one or the interval reaches `pollInterval`.
+ * Commits from before the `LISTEN` are not announced, and not every client tells when it has taken effect. So the layer
+ * sends itself a `NOTIFY`, at growing intervals, until it hears one or the interval reaches `pollInterval`.
  */
 const listenOnce = Effect.fnUntraced(function* (
   sql: SqlClient.SqlClient,

@@ -29,11 +29,9 @@ export interface Settings {
   readonly targets: ReadonlyArray<Target>
   readonly watch: CatalogWatch
   readonly health: Health
-  /** Makes this process's reads of a table miss while committed records of that table are not applied. */
   readonly stuck: StuckRecords.StuckRecords
   /** If this is true, applied records are not deleted, so that they are applied again when the replicas have them. */
   readonly hasReplicas: boolean
-  /** Tells the loop that drains the outbox that it has records to retry. */
   readonly requestRetry: Effect.Effect<unknown>
   /**
    * Runs after a write that has left no record. With `ignoredColumns`, an update may leave none because an earlier one
@@ -50,7 +48,7 @@ interface OwnChange extends Change {
   readonly records: ReadonlyArray<{ readonly key: PreCommitRecord; readonly rows: ReadonlyArray<string> }>
 }
 
-/** An outbox layer that takes part in the query which reads a transaction's list of records before its commit. */
+/** A layer that takes part in the query which reads a transaction's list of records before its commit. */
 interface CommitListener {
   /** The schemas that the layer's outbox may be in, since a migration may have moved it unnoticed. */
   readonly candidateSchemas: ReadonlyArray<string>

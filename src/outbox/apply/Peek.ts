@@ -18,7 +18,6 @@ export const maxRecords = 200
 export interface Extent {
   /** Whether the peek's cursor may have ids in `open`. */
   readonly hasOpen: boolean
-  /** The most records that it reports. */
   readonly limit: number
 }
 
@@ -68,10 +67,8 @@ export const reaches = ({ from }: Cursor.Cursor, { next }: Cursor.Snapshot): boo
 /** The condition that a record belongs to one of the rules in the parameter `$2`, which is a JSON array. */
 export const isOfGivenRules = "jsonb_exists((select $2::text::jsonb), rule)"
 
-/** An expression for a record's `content`. */
 export const content = "json_build_object('id', note.id::text, 'noted', noted, 'data', data::text)"
 
-/** An expression for a record's `age`. */
 export const age = "date_part('epoch', clock_timestamp() - noted)"
 
 /** An expression for the JSON of a {@link PeekedRecord}. `more` has the expressions for its optional members. */

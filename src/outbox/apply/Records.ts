@@ -122,7 +122,6 @@ export const make = (
   // A record that another process has locked is left to it, so that two processes never wait for each other.
   const unlocked = `note.ctid = any (array(select ctid from ${records} where ${hasGivenKey} for update skip locked))`
 
-  /** Sends a peek or the delete. Its text depends on `extent`: its limit, and whether the cursor has open ids. */
   const sendFrequent = (name: FrequentQueries.Name, extent: Peek.Extent, ...parameters: ReadonlyArray<string>) => {
     const sendText = () => {
       const variant = { ...extent, schema, coarseVersion, fence, isRepeatableRead: query.isRepeatableRead() }
@@ -132,10 +131,7 @@ export const make = (
     return extent.limit === Peek.maxRecords ? byFunction(name, parameters, fence, sendText) : sendText()
   }
 
-  /**
-   * There are three peeks. `lease` takes the wanted records in the database. `wait` only reads their content, and
-   * `takeable` chooses among them. `poll` takes nothing.
-   */
+  /** `lease` takes the wanted records. `wait` only reads them, for `takeable` to choose from. `poll` takes nothing. */
   const sendPeek = (
     rules: ReadonlyArray<string>,
     cursor: Cursor.Cursor,

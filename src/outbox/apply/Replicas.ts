@@ -14,8 +14,8 @@ import { keyText, type PrimaryKey } from "./ChangeRecord.ts"
 import type { Records } from "./Records.ts"
 
 /**
- * Asks the replicas which of these records they have. The resulting function gives a record one digit for each replica:
- * 1 if the replica has it. With `isUrgent`, a replica that does not answer in time counts as lacking them all.
+ * The resulting function gives a record one digit for each replica: 1 if the replica has it. With `isUrgent`, a replica
+ * that does not answer in time counts as lacking them all.
  */
 export type CheckReplicas = (
   keys: ReadonlyArray<PrimaryKey>,
@@ -26,8 +26,8 @@ export type CheckReplicas = (
 const nothing: ReadonlySet<string> = new Set()
 
 /**
- * Makes the function that asks one replica. A replica whose last answer is overdue or has failed is suspect: it gets
- * one query at a time, and no caller waits for it longer than `timeLimits.replica`.
+ * A replica whose last answer is overdue or has failed is suspect: it gets one query at a time, and no caller waits for
+ * it longer than `timeLimits.replica`.
  */
 const checkerOf = (replica: () => Records, index: number, health: Health, scope: Scope.Scope) => {
   let isSuspect = false

@@ -47,7 +47,6 @@ export interface StuckRecords {
   readonly check: Effect.Effect<void>
 }
 
-/** The smallest range that has these transaction ids. */
 export const rangeOf = (xids: ReadonlyArray<string>): XidRange => ({
   since: Math.min(...xids.map(Number)),
   before: Math.max(...xids.map(Number)) + 1
@@ -60,7 +59,6 @@ const rangeCovering = (one: XidRange, other = one): XidRange => ({
   before: Math.max(endOf(one), endOf(other))
 })
 
-/** Makes the list of stuck records. Reads of their tables miss until they are applied, or the scope closes. */
 export const make = Effect.fnUntraced(function* ({
   cache,
   health,

@@ -57,7 +57,6 @@ export const make = Effect.fnUntraced(function* (
   const scope = yield* Effect.scope
   let [removedAt, isRemoving] = [Number.NEGATIVE_INFINITY, false]
 
-  /** Starts a removal, unless the last one is running or recent. */
   const remove = (keys: ReadonlyArray<string>, readTimeout: number) =>
     Effect.suspend(() => {
       if (onRedis.length === 0 || isRemoving || RealTime.now() - removedAt < readTimeout) return Effect.void

@@ -28,11 +28,7 @@ export interface Settings extends CatchUp.Settings {
   readonly stuck: StuckRecords
 }
 
-/**
- * The waits that the package's registry of outboxes offers to writers. `all` covers all that has been committed.
- * `fromNow()` is made before a write, and covers the transactions that begin later. `forWrite` and `forStatements`
- * choose a wait for one write. `warn` is the layer's throttled log.
- */
+/** `all` covers all commits so far. `fromNow()` is made before a write, and covers transactions that begin later. */
 export interface WriterWaits extends Pick<Outboxes.Outbox, "all" | "fromNow" | "forWrite" | "forStatements" | "warn"> {
   /** The wait for the transactions from this id on. */
   readonly waitFrom: (xid: number) => Outboxes.WriteWait
@@ -56,12 +52,10 @@ export const make = Effect.fnUntraced(function* (
         giveUp(Runs.queryFailed, health.failed(message, cause))
       )
   }
-  /** The schedulers of the runs that cover every transaction, and of those that cover the ids from a given one on. */
   const fullRuns = yield* Runs.make({ concurrency: 1, mayOvertake: () => false, execute: execute(true) })
   // A further run may start beside slow ones (`mayOvertake`), unless its query would have to queue for a connection.
   const recentRuns = yield* Runs.make({ concurrency, mayOvertake: () => !query.isFull(), execute: execute(false) })
 
-  /** The wait for the transactions from the id `since` on. */
   const waitOf = (join: Runs.Join, since: number): Outboxes.WriteWait => {
     let joined: CatchUp.Run | undefined
     const withoutRestart = join(since, (run) => {
@@ -85,7 +79,6 @@ export const make = Effect.fnUntraced(function* (
   // not begun will get at least that id. One that has begun may have any id.
   const forWrite = (hasBegun: boolean) => (hasBegun ? waitOf(fullRuns, 0) : waitFrom(lanes.horizon()))
   const fromNow = () => forWrite(/* hasBegun */ false).wait
-  // `watch` holds what is known of the database's triggers and functions, and `check` verifies the triggers anew.
   const inspect = Effect.catchCause(watch.check, (cause) => health.failed("its triggers cannot be checked", cause))
   /**
    * The wait to run after these statements, or undefined if they only read. `functions` names the database's functions

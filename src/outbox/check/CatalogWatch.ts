@@ -28,7 +28,6 @@ export interface Settings {
   /** Settles in the database which queues this cache owns. */
   readonly negotiator: Negotiator
   readonly health: Health
-  /** Runs after each check. */
   readonly onChecked: (installation: Installation.Installation) => Effect.Effect<void>
   /** What the layer has found at its start. */
   readonly installation: Installation.Installation
@@ -36,23 +35,17 @@ export interface Settings {
 
 export interface CatalogWatch {
   readonly current: () => Installation.Installation
-  /** The schemas that the outbox may be in. */
   readonly candidateSchemas: ReadonlyArray<string>
-  /** The SQL expression for the coarse version. */
   readonly coarseVersionSql: () => string
-  /** Reads the installation at once. */
   readonly check: Query<void>
   /** A check before deletes from these queues. It notes them in the database, so that earlier owners learn of them. */
   readonly checkAndAnnounce: (queues: ReadonlyArray<string>) => Query<void>
-  /** Reads the installation at once, unless it has this epoch. */
   readonly checkEpoch: (epoch: string | undefined) => Query<void>
-  /** Reads the installation at once if the server is another, or a migration has moved or replaced the outbox. */
   readonly checkIfChanged: Query<void>
   /** Reports that the layer has used the database, which is thus awake. Periodic checks run only after such a use. */
   readonly used: Effect.Effect<unknown>
   /** Reports a load. It is a use if another cache owns a queue, since that uncached table keeps the database awake. */
   readonly onLoad: () => void
-  /** Runs the periodic checks until it is interrupted. */
   readonly run: Effect.Effect<never>
 }
 

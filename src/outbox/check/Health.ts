@@ -27,7 +27,7 @@ const alarmTime = 60_000
 const lossReportWindow = 86_400_000
 
 export interface Health {
-  /** Reports that a poll has ended. `ages` has the age of each rule's oldest record, in seconds. */
+  /** `ages` has the age of each rule's oldest record, in seconds. */
   readonly polled: (ages: ReadonlyMap<string, number>) => Effect.Effect<void>
   readonly checked: (installation: Installation) => Effect.Effect<void>
   readonly count: (rule: string, outcome: "applied" | "postponed" | "rejected", rows: number) => Effect.Effect<void>
@@ -91,7 +91,7 @@ export const make = (rules: ReadonlyArray<Rule>, pollInterval: number): Effect.E
     const [warn, logError] = [throttled(Effect.logWarning), throttled(Effect.logError)]
     const alarmUntil = (rule: string, end: number) => alarmEnds.set(rule, Math.max(end, alarmEnds.get(rule) ?? end))
 
-    /** Updates the gauges. The time by which a poll is overdue counts as lag, as a record may have waited that long. */
+    /** The time by which a poll is overdue counts as lag, as a record may have waited that long. */
     const publish = Effect.fnUntraced(function* (at: number) {
       const mayBeHealthy = !isUnhealthy()
       for (const [rule, { healthy, lag, subject }] of queues) {

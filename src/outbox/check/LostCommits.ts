@@ -36,7 +36,6 @@ type Name = keyof typeof baseFields | keyof typeof restartStableFields
 /** What a server has said of itself. A field is absent if the server refuses it or has none. */
 export type ServerInfo = { readonly [Field in Name]?: string }
 
-/** Parses the result of the SQL expression that {@link WithServerInfo} provides. */
 export const parseServerInfo = (text: string): ServerInfo => JSON.parse(text)
 
 /** A text that tells a database from all others, for as long as its server runs. Tables' fingerprints include it. */
@@ -72,8 +71,8 @@ export type WithServerInfo = <A, E>(
 ) => Effect.Effect<A, E>
 
 /**
- * Makes a {@link WithServerInfo}. Any field that the server refuses is left out from then on, since a hosted service
- * may lack a function, and a role may lack a right.
+ * Any field that the server refuses is left out from then on, since a hosted service may lack a function, and a role
+ * may lack a right.
  */
 export const make = (trustsRestarts = false): WithServerInfo => {
   let allowed = Object.entries({ ...baseFields, ...(trustsRestarts && restartStableFields) })

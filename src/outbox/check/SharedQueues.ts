@@ -47,7 +47,6 @@ export const mayBeTaken = (rule: Rule, { table }: Installed): boolean =>
   rule.kinds === undefined ||
   (table === rule.table && TableTags.ofTable(rule.schema, table) === TableTags.ofTable(undefined, table))
 
-/** The warning that a rule shares its queue with these other tables, with the remedy. */
 export const warning = (rule: Rule, others: ReadonlyArray<Installed>): string => {
   const tables = [...new Set(others.map(({ schema, table }) => `${identifier(schema)}.${identifier(table)}`))]
   const listed = tables.slice(0, 3).join(", ") + (tables.length > 3 ? ` and ${tables.length - 3} more` : "")

@@ -31,7 +31,6 @@ export interface Settings {
   /** The back end of the layer's client, which must not fail open. */
   readonly backend: Backend
   readonly health: Health
-  /** What the layer has found at its start. */
   readonly installation: Installation
   /** The option `trustRestarts`: whether entries are kept over a clean restart of PostgreSQL. */
   readonly trustsRestarts: boolean
@@ -78,7 +77,6 @@ const exposedSecretWarnings = (tables: ReadonlyArray<Rule>) =>
 const noSystemIdWarning =
   "GhostDB outbox: the server refuses pg_control_system() or pg_current_wal_lsn(), so with trustRestarts a failover, a restore or another cluster can pass for a restart. Grant them to the layer's role, or flush the cache after each of those"
 
-/** Logs what the user should change. */
 const advise = Effect.fnUntraced(function* (tables: ReadonlyArray<Rule>, { declared }: Installation) {
   for (const warning of exposedSecretWarnings(tables)) yield* Effect.logWarning(warning)
   const own = new Set(tables.map(({ name }) => name))
@@ -119,7 +117,6 @@ const warnOfChanges = (rules: ReadonlyArray<Rule>, { declared, shared }: Install
   return Effect.forEach(warnings, (warning) => Effect.logWarning(warning))
 }
 
-/** Follows the layer's checks until the scope closes. */
 export const make = Effect.fnUntraced(function* ({
   backend,
   health,
@@ -131,7 +128,6 @@ export const make = Effect.fnUntraced(function* ({
   yield* advise(tables, installation)
   yield* warnOfChanges(rules, installation)
   const { serverInfo } = installation
-  // Tells the stores which database the tables are in, so that two databases on one cache do not mix their entries.
   const checkDatabaseId = yield* OwnDatabase.register({ rules: tables, backend, health, serverInfo, trustsRestarts })
   const { system, timeline } = serverInfo
   if (trustsRestarts && (system === undefined || timeline === undefined)) yield* Effect.logWarning(noSystemIdWarning)

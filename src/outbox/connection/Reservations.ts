@@ -27,7 +27,6 @@ const interval = 50
 /** The most reservations that are made ahead. A pool that hangs serves none. */
 const maxPending = 10_000
 
-/** A query that waits for a connection. */
 interface Waiter {
   readonly connection: Deferred.Deferred<Connection, Failure>
   readonly hasSucceeded: Deferred.Deferred<boolean>

@@ -17,13 +17,11 @@ import type { Query } from "./QueryOptions.ts"
 
 type Args = Arguments.Args
 
-/** The methods that a query uses of its store. */
 interface Store<Self> {
   getOrElse<A, E, R>(key: unknown, load: Effect.Effect<A, E, R>): Effect.Effect<A, E, R | Self>
   readonly bound: Effect.Effect<Store<never>, never, Self>
 }
 
-/** The options, as untyped code may give them. */
 type UntypedOptions = Readonly<Record<string, unknown>>
 
 /**
@@ -68,10 +66,7 @@ export const make = <A, E, R>(
     isTransparent: true,
     // The user cannot `put`.
     onlyLoads: true,
-    query: {
-      isCovered,
-      isLocal: local
-    }
+    query: { isCovered, isLocal: local }
   }) as Store<GhostDB>
   // `DeclaredTable.reads` gives the running load the rows' tags, before the user's function runs.
   const load = (...args: Args) =>
@@ -86,6 +81,5 @@ export const make = <A, E, R>(
     const storeOf = Internals.byVariant(store)
     return withKey((key, loadOfCall, variant) => storeOf(variant).getOrElse(key, loadOfCall))
   }
-  // `bound` gives the same function with its client provided, so that it does not require `GhostDB`.
   return Object.assign(cachedIn(store), { bound: Effect.map(store.bound, cachedIn) })
 }

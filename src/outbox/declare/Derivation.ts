@@ -153,7 +153,6 @@ export interface Options {
   readonly rules: ReadonlyArray<Rule>
   /** The PostgreSQL schema in which the migration has installed the outbox. */
   readonly schema: string
-  /** Runs a query on the outbox's own pool. */
   readonly query: Session.Session
   /** The SQL client of `Outbox.layer`, which the application may share. */
   readonly sql: SqlClient.SqlClient | undefined

@@ -9,7 +9,7 @@ import * as PartitionMoves from "../../tables/triggers/PartitionMoves.ts"
 import * as Names from "../declare/Names.ts"
 import * as RuleFunction from "./RuleFunction.ts"
 
-/** A rule's trigger function of 0.2.0. `Names.functions` gives the present name first, and then the one of 0.2.0. */
+/** A rule's trigger function of 0.2.0. */
 export const triggerFunction = (schema: string, rule: string): string =>
   `${qualified(schema, Names.functions(rule)[1])}()`
 

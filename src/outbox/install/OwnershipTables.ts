@@ -68,7 +68,6 @@ const reportRunning = (layers: string) => `
     delete from ${layers} where id in (select id from ${layers} where until < now() for update skip locked);
   end if;`
 
-/** Returns the epoch, the time in milliseconds, and the ownership and the running layers of each of the `queues`. */
 const returnQueues = (claims: string, layers: string) => `
   return (
     with running as materialized (
@@ -80,7 +79,7 @@ const returnQueues = (claims: string, layers: string) => `
     from ${claims});`
 
 /**
- * The body of the function that a layer calls. Its JSON argument and its result look like this:
+ * The body of the function that a layer calls. Its JSON argument and its result, with times in milliseconds:
  *
  *     { layer: "x", lease: "15200 milliseconds", held: { Q: ID }, queues: [Q], epoch: OLD, changes: { Q: STATE } }
  *     { epoch: NEW, now: 1700000000000, queues: { Q: { claim: STATE, heir: null, running: [{ cache: ID, seen }] } } }

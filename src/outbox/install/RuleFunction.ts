@@ -51,12 +51,7 @@ const firstId = Names.firstId("txid_current()")
 
 /**
  * The PL/pgSQL that opens the cursor `packs` over all changed rows. Each row of the cursor is the data of one record,
- * with up to `maxRowsPerRecord` changed rows. Its query is planned each time, for the number of changed rows. For an
- * `INSERT` and the column `id`, it is in short:
- *
- *     select jsonb_agg(jsonb_build_object('id', c0)), count(*) from (
- *       select *, (row_number() over () - 1) / 1000 as pack from (select distinct * from (select 0, id from new_rows))
- *     ) group by pack
+ * with up to `maxRowsPerRecord` changed rows. Its query is planned each time, for the number of changed rows.
  */
 const openPacks = (rule: Rule) => {
   const texts = literal(
@@ -72,9 +67,7 @@ const openPacks = (rule: Rule) => {
             end || ${literal(` as r) as texts (${names})) as once) as packed group by pack`)};`
 }
 
-/**
- * Opens `packs` for a table of `Outbox.table`, which has `kinds`. Its one row sums all changed rows up in one record.
- */
+/** Opens `packs` for a table of `Outbox.table`, which has `kinds`. Its one record sums all changed rows up. */
 const openSummary = (rule: Rule) => `
             open packs no scroll for execute ${summary(rule)};`
 

@@ -15,7 +15,6 @@ import { canUseStatementTriggers, membersOf } from "../../tables/triggers/Trigge
 import * as Names from "../declare/Names.ts"
 import * as Compat from "./Compat.ts"
 
-/** What the generic SQL of `Triggers` needs to know of this rule: its triggers' names, function and conditions. */
 const subjectOf = (schema: string, rule: Rule): Triggers.Subject => {
   // The `WHEN` conditions of the extra triggers that record a row which `MERGE` moves to another partition.
   const conditions = PartitionMoves.conditionsOf(PartitionMoves.idOf(rule.name), PartitionMoves.wordOf(rule))
@@ -37,7 +36,7 @@ const isStuckInDefaultState = `tgenabled is not distinct from 'O' and level = 'f
 /**
  * A query for the rule's triggers that are missing, superfluous or in the wrong state. `wantedOf` gives each trigger's
  * table (`member`), its `level`, its actual state `tgenabled`, and the wanted `state`, which is null if it must not
- * exist. The subquery `way` only provides `can_pack`.
+ * exist.
  */
 export const changes = (schema: string, rule: Rule): string =>
   `select from (select ${canUseStatementTriggers("root")} as can_pack) as way, lateral (${Triggers.wantedOf(subjectOf(schema, rule), "can_pack")}) as triggers
@@ -61,7 +60,6 @@ export const locks = (schema: string, rule: Rule): string =>
     `\n    union all select member, true from ${others(schema, rule)}`
   )
 
-/** Creates the rule's triggers. It uses the variables `root`, `packs` and `step`. */
 export const create = (schema: string, rule: Rule): string => {
   const subject = subjectOf(schema, rule)
   return `${Triggers.create(subject)}

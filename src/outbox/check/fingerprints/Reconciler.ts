@@ -47,7 +47,6 @@ const restartMessage =
 const ringMessage =
   "GhostDB outbox: declared tables are invalidated, because the list of nodes has changed, and keys that have moved may have old values"
 
-/** What a check of the catalog has found out about one declared table. */
 export interface TableState {
   /** The keys of the table's tags. Each reader of the table has one of these tags. */
   readonly tags: ReadonlyArray<string>
@@ -126,11 +125,7 @@ const withExactChanges = (earlier: TableState, later: TableState): TableState =>
   )
 })
 
-/**
- * Moves a table to a later state. Its next step is to store fingerprints that still match the earlier ones. Otherwise
- * it is to compare them after a change `"in place"`, since another process may have invalidated the table, and to
- * invalidate in any other case. A rewound or unreliable table is always invalidated, and a due invalidation stays due.
- */
+/** Moves a table to a later state, and chooses its next step. A due invalidation stays due. */
 const advance = (table: Table, later: TableState, change: Change) => {
   if (change !== "rewound" && keepsEntries(table.tableState, later)) {
     // A table with a pending step keeps its fingerprints until a later check.
@@ -142,7 +137,6 @@ const advance = (table: Table, later: TableState, change: Change) => {
   table.step = mayRelyOnOthers ? "compare" : "invalidate"
 }
 
-/** Makes the service that compares, stores and renews the fingerprints. It works until the scope closes. */
 export const make = Effect.fnUntraced(function* ({
   backend,
   tableStates,
@@ -175,7 +169,6 @@ export const make = Effect.fnUntraced(function* ({
     })
   )
 
-  /** The values that the cache has under the keys of these fingerprints. */
   const read = Effect.fnUntraced(function* (fingerprints: ReadonlyArray<Fingerprint>) {
     const keys = [...new Set(fingerprints.map(({ key }) => key))]
     const reads = yield* Effect.fromResult(Result.all(yield* backend.getMany(keys, { fresh: true })))

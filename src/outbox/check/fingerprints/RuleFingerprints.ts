@@ -56,7 +56,6 @@ interface Stored {
 const isStored = (json: unknown): json is Stored =>
   isRecord(json) && typeof json.state === "string" && Number.isSafeInteger(json.era)
 
-/** Whether a stored fingerprint shows another hash, or another recovery than one that the server knows of. */
 const differs = (stored: Stored | undefined, state: string | undefined, recovery: string | undefined) =>
   stored !== undefined && (stored.state !== state || (recovery !== undefined && stored.recovery !== recovery))
 
@@ -77,10 +76,7 @@ export interface Settings {
   readonly trustsRestarts: boolean
 }
 
-/**
- * Follows the periodic checks of the database until the scope closes. `start` makes the first attempt to compare the
- * fingerprints.
- */
+/** Follows the checks until the scope closes. `start` makes the first attempt to compare the fingerprints. */
 export const make = Effect.fnUntraced(function* ({ backend, health, installation, rules, trustsRestarts }: Settings) {
   const clock = yield* Clock.Clock
   const contexts = rules.map(({ client }) => (client === undefined ? backend : Service.backendOf(client)).context)

@@ -25,8 +25,7 @@ const withoutInDoubt = (installation: Installation): Installation => ({ ...insta
 /**
  * An `Installation` is one reading of the database's state, and `atStart` is the layer's first. This gives a function
  * that removes the in-doubt transactions from a reading, if its last loss was already settled at the start. A cache
- * that does not answer in time proves nothing, which costs a few invalidations. `trustsRestarts` only goes into the
- * fingerprints: with it, a clean restart of the database does not change them.
+ * that does not answer in time proves nothing, which costs a few invalidations.
  */
 export const make = Effect.fnUntraced(function* (
   backend: Backend,

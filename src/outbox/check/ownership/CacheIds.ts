@@ -23,10 +23,7 @@ const lifetime = 30 * 86_400_000
 /** An id has several keys, so that one is likely to outlive a node. */
 const keysOf = (id: string) => [0, 1, 2, 3].map((copy) => ReservedKeys.ofOutbox(`cache/${copy}/${id}`))
 
-/**
- * What a layer knows of its cache. It inherits `id`, the layer's own id, and `owns`, which says whether an id belongs
- * to this cache, or gives undefined until the cache has answered.
- */
+/** It inherits `id`, the layer's own, and `owns`, which is undefined for an id until the cache has answered. */
 export interface CacheIds extends Election.LayerCache {
   /** Looks for these ids in the cache, and puts back the missing ones that are known to belong to it. */
   readonly exchange: (ids: ReadonlyArray<string>) => Effect.Effect<void>
@@ -34,9 +31,7 @@ export interface CacheIds extends Election.LayerCache {
   readonly store: (ids: ReadonlyArray<string>) => Effect.Effect<void>
 }
 
-/**
- * A cache inside this process stores no ids. All such caches share one fixed id, and give way to any cache on a server.
- */
+/** Caches inside a process store no ids. They share one fixed id, and give way to any cache on a server. */
 const ofProcess: CacheIds = {
   id: Election.inProcess,
   address: undefined,
@@ -45,9 +40,7 @@ const ofProcess: CacheIds = {
   store: () => Effect.void
 }
 
-/**
- * Tells one `GhostDBMemory` from another, despite that shared id: each gets a random id, which all its layers share.
- */
+/** Tells one `GhostDBMemory` from another, despite that shared id. All layers on one get the same random id. */
 const memoryIdOf = perOwner("CacheIds", TagIds.random)
 
 /** `backend` must not fail open, since an outage would then look like another cache. */

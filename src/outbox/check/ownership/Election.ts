@@ -25,15 +25,12 @@ export interface Owner {
   readonly cache: string
   /** A hash of the servers' addresses. It does not identify a cache, since each machine has its own `localhost`. */
   readonly address?: string | undefined
-  /**
-   * The random id of a `GhostDBMemory`, a cache inside one process. Its layers report as running under this id, which
-   * only other such caches look at.
-   */
+  /** The random id of a `GhostDBMemory`. Its layers report as running under it, which only other such caches heed. */
   readonly memory?: string | undefined
   readonly since: number
   /** When it last had a running layer, to within {@link seenInterval}. */
   readonly seen: number
-  /** Its fingerprint: a text that changes when another cache has taken records, and then invalidates the table. */
+  /** Its fingerprint, which changes when another cache has taken records. */
   readonly mark?: string | undefined
 }
 
@@ -64,12 +61,10 @@ interface LayerHistory {
   readonly began: number
 }
 
-/** A layer's cache. */
 export interface LayerCache {
   /** The id under which it takes a queue that it has not owned before. */
   readonly id: string
   readonly address: string | undefined
-  /** The random id of a `GhostDBMemory`, if this cache is one. */
   readonly memory?: string | undefined
   /** Whether an id is one of this cache. That is undefined until the cache has answered. */
   readonly owns: (id: string) => boolean | undefined
@@ -122,7 +117,6 @@ const ownedBy = ({ created }: Ownership, owner: Owner, earlier: ReadonlyArray<Ow
   isTaking: earlier.length === 0
 })
 
-/** Whether a cache has a running layer whose last check was after `time`. */
 const hasRunSince = ({ running }: QueueRow, id: string | undefined, time: number) =>
   running.some(({ cache, seen }) => cache === id && seen > time)
 

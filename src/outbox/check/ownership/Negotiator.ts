@@ -59,9 +59,8 @@ interface Updated {
 
 export interface Negotiator {
   /**
-   * Reads and renews the ownerships. `installation` is what the layer's check of PostgreSQL's catalog has found. The
-   * layer is about to delete records of the queues in `toAnnounce`, and notes that in their ownerships, so that an
-   * earlier owner which gets a queue back can tell that it has missed changes.
+   * Reads and renews the ownerships. The layer is about to delete records of the queues in `toAnnounce`, and notes that
+   * in their ownerships, so that an earlier owner which gets a queue back can tell that it has missed changes.
    */
   readonly update: (installation: Installation, toAnnounce: ReadonlyArray<string>) => Effect.Effect<Updated>
   /** Waits until the cache has said whether it is the owner. */
@@ -89,7 +88,6 @@ const advice = (schema: string, id: string, queues: ReadonlyArray<string>) =>
 export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.Return<Negotiator, never, Scope.Scope> {
   const { backend, health, pollInterval, query, rules } = settings
   const tables = rules.filter(isTable)
-  // `layer` is a random name of this running layer.
   const [ids, layer, clock] = [CacheIds.make(backend), TagIds.random(), yield* Clock.Clock]
   // `isDecided` opens once the cache has said for every owner whether the id is its own. `isUndecided` is open while
   // such an answer is missing, and makes `run` ask again sooner.
@@ -155,7 +153,6 @@ export const make = Effect.fnUntraced(function* (settings: Settings): Effect.fn.
     }
   })
 
-  /** Adopts the negotiated state, and warns of the queues that another cache owns. */
   const conclude = (schema: string, agreed: OwnershipState.OwnershipState) => {
     state = agreed
     const unowned = OwnershipState.certainlyUnowned(state)

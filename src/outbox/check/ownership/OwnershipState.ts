@@ -16,7 +16,6 @@
  */
 import * as Election from "./Election.ts"
 
-/** Which queues a layer's cache owns, and which it does not. */
 export interface OwnerStatus {
   /**
    * A counter in the database that grows with each change of an owner. A delete of records does nothing unless it names
@@ -35,7 +34,6 @@ export interface OwnershipState {
   /** The layer's cache. `owns(id)` says whether the id is this cache's, or undefined until the cache has answered. */
   readonly ownCache: Election.LayerCache
   readonly ownerStatus: OwnerStatus
-  /** The database's last answer for each queue. */
   readonly rows: ReadonlyMap<string, Election.QueueRow>
   /** The ownerships with which the layer has last agreed. It puts them back after a crash of the database. */
   readonly agreed: ReadonlyMap<string, Election.Ownership>
