@@ -1,11 +1,12 @@
 /**
  * What the last inspection of PostgreSQL's catalog has found of the tables of `PgCache.layer`: whose triggers work, and
  * which columns they record for a changed row. A table whose triggers do not work is not cached. The findings hold
- * until DDL changes a table's **catalog version**, a hash of its rows in the catalog. `Follower.ts` then inspects
- * again. A **declaration** (a `Rule`) is one `PgCache.table`, with its own triggers. The **epoch** changes with a
- * restart of PostgreSQL or a lost record.
+ * until DDL changes a table's **catalog version** (in `stamps`), a hash of its rows in the catalog, or the **epoch**
+ * changes, with a restart of PostgreSQL or a lost record.
+ *
+ * A **declaration** (a `Rule`) is one `PgCache.table`, with its own name and triggers, and a table may have several. A
+ * table has the quoted name `"billing"."invoices"` in SQL, and the name `billing:invoices` in the tags of its rows.
  */
-
 import * as TableTagPrefix from "../../cache/tags/TableTagPrefix.ts"
 import type { Json } from "../../core/model/Json.ts"
 import * as Sha256 from "../../core/model/Sha256.ts"
@@ -17,6 +18,8 @@ import * as RuleNames from "../../tables/declare/RuleNames.ts"
 import * as KeptColumns from "../sql/KeptColumns.ts"
 import { type Declarations, tagOf } from "./Declarations.ts"
 import type { Answer, Inspected, WithVersions } from "./Queries.ts"
+
+const isOfSameTable = (one: Rule, other: Rule) => tagOf(one) === tagOf(other)
 
 export class Catalog {
   readonly inspected: Omit<Inspected, "notes">
@@ -36,37 +39,42 @@ export class Catalog {
   readonly #rules: ReadonlyArray<Rule>
   /**
    * For each table whose declarations all work, by its quoted name: the columns by whose values a result can depend on
-   * some rows, with their kinds.
+   * some rows. A declared column is written with its kind, as `org integer`, and a found one as `digest(org)`.
    */
   readonly #columns = new Map<string, Set<string>>()
   /** For each such table, by its name in tags: a hash of the epoch, its declarations and their catalog versions. */
-  readonly #epochs = new Map<string | undefined, string>()
+  readonly #hashes = new Map<string | undefined, string>()
   /** By a declaration's name: the function that reads from its records which columns an update has left unchanged. */
   readonly #kept = new Map<string, ReturnType<typeof KeptColumns.reader>>()
 
   constructor(declarations: Declarations, { notes: _, ...inspected }: Inspected) {
     this.inspected = inspected
-    // `stamps` are the catalog versions. `working` has the usable columns of each declaration whose triggers work.
-    const [{ rules }, { epoch, lists, stamps, working }] = [declarations, inspected]
+    const [{ rules }, { compared, working }] = [declarations, inspected]
     this.#rules = rules
     this.broken = rules.filter(({ name }) => !Object.hasOwn(working, name))
-    for (const [name, list] of Object.entries(lists)) if (list) this.#kept.set(name, KeptColumns.reader(list))
+    for (const [name, list] of Object.entries(compared)) if (list) this.#kept.set(name, KeptColumns.reader(list))
     for (const rule of rules) {
-      if (this.broken.some((other) => tagOf(other) === tagOf(rule))) continue
-      const columns = this.#columns.get(RuleNames.table(rule)) ?? new Set()
-      this.#columns.set(RuleNames.table(rule), columns)
-      for (const [column, kind] of rule.kinds ?? []) {
-        if (working[rule.name]?.includes(column)) columns.add(ColumnKinds.nameOf(column, kind))
-        else this.inexact.push({ rule, column })
-      }
-      // A table that is given by its name alone declares no columns, so all that its migration has found count.
-      for (const column of rule.isNamed ? (working[rule.name] ?? []) : []) columns.add(NamedTable.nameOf(column))
-      const versions = rules.flatMap((other, at) =>
-        tagOf(other) === tagOf(rule) ? `${other.name} ${stamps?.[at]}` : []
-      )
-      const hash = Sha256.hex([epoch, ...versions.sort()].join()).slice(0, 16)
-      for (const table of declarations.tableTagsOf(rule.name)) this.#epochs.set(TableTagPrefix.tableOf(table), hash)
+      if (this.broken.some((other) => isOfSameTable(other, rule))) continue
+      this.#addColumns(rule, working[rule.name] ?? [])
+      const hash = this.#hashOfTable(rule)
+      for (const tag of declarations.tableTagsOf(rule.name)) this.#hashes.set(TableTagPrefix.tableOf(tag), hash)
     }
+  }
+
+  #addColumns(rule: Rule, usable: ReadonlyArray<string>): void {
+    const columns = this.#columns.getOrInsert(RuleNames.table(rule), new Set())
+    for (const [column, kind] of rule.kinds ?? []) {
+      if (usable.includes(column)) columns.add(ColumnKinds.nameOf(column, kind))
+      else this.inexact.push({ rule, column })
+    }
+    // A table that is given by its name alone declares no columns, so all that its migration has found count.
+    if (rule.isNamed) for (const column of usable) columns.add(NamedTable.nameOf(column))
+  }
+
+  #hashOfTable(rule: Rule): string {
+    const { epoch, stamps } = this.inspected
+    const versions = this.#rules.flatMap((one, at) => (isOfSameTable(one, rule) ? `${one.name} ${stamps?.[at]}` : []))
+    return Sha256.hex([epoch, ...versions.sort()].join()).slice(0, 16)
   }
 
   trust(marker: string): void {
@@ -104,11 +112,11 @@ export class Catalog {
   }
 
   /**
-   * The epoch of an entry with these tags that processes share, or undefined if this process would not hear of their
-   * changes. It covers only their tables, so processes with different lists of tables can share it.
+   * The hashes of these tags' tables, or undefined if this process would not hear of their changes. They cover no other
+   * table, so processes with different lists of tables can share an entry.
    */
-  epochOf(tags: ReadonlyArray<string>): string | undefined {
-    const epochs = new Set(tags.map((tag) => this.#epochs.get(TableTagPrefix.tableOf(tag))))
-    return epochs.has(undefined) ? undefined : [...epochs].sort().join(" ")
+  hashesOf(tags: ReadonlyArray<string>): string | undefined {
+    const hashes = new Set(tags.map((tag) => this.#hashes.get(TableTagPrefix.tableOf(tag))))
+    return hashes.has(undefined) ? undefined : [...hashes].sort().join(" ")
   }
 }

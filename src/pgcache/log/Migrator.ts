@@ -50,7 +50,10 @@ const maxRepeats = 8
 const pauseAfter = (attempts: number) =>
   Math.min(limits.firstPause * 2 ** (attempts - 1), limits.longestPause) * (0.75 + Math.random() / 4)
 
-/** Whether the server has refused a statement, and can take another. */
+/**
+ * Whether the server has refused a statement, and can take another. That is any SQLSTATE but those of a broken
+ * connection (08), of exhausted resources (53), and of a shutdown (57P).
+ */
 const isStatementError = (error: unknown) => hasCode(error, /^(?!08|53|57P)(?:\d\w|P0|XX)\w{3}$/)
 
 /** Why a table's triggers do not work, with the remedy. */
@@ -69,8 +72,8 @@ const causes = {
 class Progress {
   /** The hash of its table's partitions, columns, indexes and constraints. A new shape gets a new `Progress`. */
   shape: string | undefined
-  /** The hash of the installed triggers before the last successful migration. With the same hash, none is due. */
-  migrated: string | undefined
+  /** The hash of what was installed when the last successful migration began. While it holds, none is due. */
+  hashBeforeMigration: string | undefined
   attempts = 0
   /** Whether the last attempt has failed, and whether the last pass has found a cause that no waiting fixes. */
   hasFailed = false
@@ -81,6 +84,18 @@ class Progress {
   /** The transactions that held the table in the last pass, if that looked, and since when it has been held. */
   holders: ReadonlySet<string> | undefined
   heldSince: number | undefined
+}
+
+/**
+ * The cause to report if a table's triggers do not work. It is undefined while they may soon. An `obstacle` is a cause
+ * for which the layer must not migrate the table at all.
+ */
+const causeOf = (obstacle: Survey.Table["obstacle"] | undefined, isDue: boolean, progress: Progress, now: number) => {
+  if (obstacle) return obstacle
+  // Most transactions end soon, so one that holds the migration up is reported only after a while.
+  if (isDue) return now - (progress.heldSince ?? now) < limits.interval ? undefined : "held"
+  // The migration has run, but a confirmation shows that up to a second late.
+  return now - progress.endedAt < limits.interval ? undefined : "other"
 }
 
 interface DueTable {
@@ -184,11 +199,9 @@ class Migrator {
         const known = this.#progress.get(rule.name)
         const progress = known !== undefined && known.shape === shape ? known : Object.assign(new Progress(), { shape })
         this.#progress.set(rule.name, progress)
-        const isDue = obstacle === null && progress.migrated !== installed
+        const isDue = obstacle === null && progress.hashBeforeMigration !== installed
         if (isDue) due.push({ rule, progress, installed })
-        // A confirmation shows a migration up to a second late, and most transactions end soon.
-        const since = isDue ? (progress.heldSince ?? now) : progress.endedAt
-        const cause = obstacle ?? (now - since < limits.interval ? undefined : isDue ? "held" : "other")
+        const cause = causeOf(obstacle, isDue, progress, now)
         progress.isStuck = cause !== undefined && cause !== "held"
         if (cause === undefined || !broken.includes(rule)) continue
         yield* warnOnce(
@@ -197,7 +210,8 @@ class Migrator {
         )
       }
       yield* this.#migrate(yield* this.#withoutLongLocks(due.filter(({ progress }) => now >= progress.nextAt)))
-      return !this.#isTableMissing && due.every(({ installed, progress }) => progress.migrated === installed)
+      const isMigrated = ({ installed, progress }: DueTable) => progress.hashBeforeMigration === installed
+      return !this.#isTableMissing && due.every(isMigrated)
     })
   }
 
@@ -211,7 +225,7 @@ class Migrator {
       const byName = Map.groupBy(rows, ({ name }) => name)
       return due.filter(({ progress, rule }) => {
         const holders = new Set(byName.get(rule.name)?.map(({ transaction }) => transaction))
-        const isFree = holders.isDisjointFrom(progress.holders ?? holders)
+        const isFree = progress.holders === undefined ? holders.size === 0 : holders.isDisjointFrom(progress.holders)
         progress.holders = isFree ? undefined : holders
         progress.heldSince = isFree ? undefined : (progress.heldSince ?? RealTime.now())
         return isFree
@@ -224,7 +238,7 @@ class Migrator {
     const rules = due.map(({ rule }) => rule)
     const end = (hasSucceeded: boolean) => {
       for (const { installed, progress } of due) {
-        if (hasSucceeded) progress.migrated = installed
+        if (hasSucceeded) progress.hashBeforeMigration = installed
         progress.hasFailed = !hasSucceeded
         progress.endedAt = RealTime.now()
         progress.nextAt = progress.endedAt + pauseAfter(++progress.attempts)

@@ -12,7 +12,16 @@
  * value is wrapped in `row(…)`, its **image**, so that one array holds values of all types.
  *
  * Only the database knows the columns, so it generates the trigger's source during the migration. {@link comment},
- * {@link ofStatement} and {@link ofRow} are **templates** of that source, whose holes it fills from {@link pieces}.
+ * {@link ofStatement} and {@link ofRow} are **templates** of that source, whose holes it fills from {@link pieces}. For
+ * the columns `id` and `done`, the first two give this. `old_rows` and `new_rows` are the update's transition tables.
+ *
+ * ```sql
+ * -- The compared columns of the list 5d41402a are ["id","done"]
+ * if cardinality(changes) between 2 and 200 then
+ *   select ghostdb_log_compare('5d41402a', row(array(select array[row("id"),row("done")] from old_rows),
+ *     array(select array[row("id"),row("done")] from new_rows))) into kept from (select null "id",null "done") as lost;
+ * end if;
+ * ```
  */
 import type { Json } from "../../core/model/Json.ts"
 import { isRecord } from "../../core/model/JsonCodec.ts"
@@ -37,10 +46,10 @@ const commentStart = "-- The compared columns of the list "
 /** A trigger sees a virtual column as null. */
 const isCompared = "attnum > 0 and not attisdropped and attgenerated <> 'v'"
 
-/**
- * An aggregate over `pg_attribute`: the source of an array with each column's image, as `array[row(old."id"),…]`.
- * `ifLarge` stands in for a large value. It differs between old and new rows, and equals no other image.
- */
+/** The images of a large value in an old and a new row. They differ from each other, and from any with one field. */
+const [largeOld, largeNew] = ["row(0,0)", "row()"]
+
+/** An aggregate over `pg_attribute`: the source of an array with each column's image, as `array[row(old."id"),…]`. */
 const imagesOf = (prefix: string, ifLarge: string) => `'array[' || string_agg(format(case attlen
         when -1 then 'case when pg_column_size(${prefix}%1$s)>${maxBytes} then ${ifLarge} else row(${prefix}%1$s) end'
         else 'row(${prefix}%1$s)' end, quoted), ',' order by attnum) || ']'`
@@ -55,10 +64,10 @@ export const pieces = (
 ): string => `(select coalesce(to_json(array_agg(attname order by attnum))::text, '[]') as compared,
       2 * ${maxRows} as max_changes,
       string_agg('null ' || quoted, ',' order by attnum) as nulls,
-      ${imagesOf("", "row(0,0)")} as of_old_rows,
-      ${imagesOf("", "row()")} as of_new_rows,
-      ${imagesOf("old.", "row(0,0)")} as of_old,
-      ${imagesOf("new.", "row()")} as of_new
+      ${imagesOf("", largeOld)} as of_old_rows,
+      ${imagesOf("", largeNew)} as of_new_rows,
+      ${imagesOf("old.", largeOld)} as of_old,
+      ${imagesOf("new.", largeNew)} as of_new
     from pg_attribute, concat('"', replace(attname, '"', '""'), '"') as quoted
     where attrelid = ${root} and ${isCompared} offset 0) as pieces`
 
@@ -70,8 +79,8 @@ const id = "left(encode(sha256(convert_to(compared, 'UTF8')), 'hex'), 8)"
 export const comment = (hole: Hole): string => `${commentStart}${hole(id)} are ${hole("compared")}`
 
 /**
- * Sets the variable `kept` to the id and the digits, in a statement's trigger. Its variable `changes` has the old and
- * the new rows. The name of a column that the table has lost resolves to a null of `lost`, and so causes no error.
+ * Sets the variable `kept` to the id and the digits, in a statement's trigger, whose variable `changes` has the old and
+ * the new rows. If a listed column was dropped, its name finds the outer query's null instead, and causes no error.
  */
 export const ofStatement = (names: Names, hole: Hole): string =>
   `if cardinality(changes) between 2 and ${hole("max_changes")} then
@@ -123,17 +132,20 @@ export interface List {
 }
 
 /**
- * An expression for the JSON of a function's {@link List}, which is null if it has none. A partition key's columns
- * depend on their own table, also if they are part of an expression.
+ * An expression for the columns of all partition keys. `pg_depend` lists each as an internal dependent of its own
+ * table, also if it is part of an expression. `offset 0` keeps the planner to the indexes.
  */
+const partitionKeysOf = (root: string) => `array(select distinct attname from (${membersOf(root)}) as members, lateral (
+        select (select attname from pg_attribute where attrelid = member and attnum = objsubid) from pg_depend
+        where classid = 'pg_class'::regclass and objid = member and objsubid > 0 and deptype = 'i' offset 0) as keys)`
+
+/** An expression for the JSON of the {@link List} in a function's source, which is null if it has none. */
 export const listIn = (
   source: string,
   root: string
 ): string => `(select json_build_object('id', parts[1], 'listed', parts[2]::json,
       'actual', array(select attname from pg_attribute where attrelid = ${root} and ${isCompared} order by attnum),
-      'keys', array(select distinct attname from (${membersOf(root)}) as members, lateral (
-        select (select attname from pg_attribute where attrelid = member and attnum = objsubid) from pg_depend
-        where classid = 'pg_class'::regclass and objid = member and objsubid > 0 and deptype = 'i' offset 0) as keys))
+      'keys', ${partitionKeysOf(root)})
     from regexp_match(${source}, '(?n)^ *${commentStart}([0-9a-f]+) are (.*)$') as parts where parts is not null)`
 
 /**

@@ -19,16 +19,19 @@ import * as FoundColumns from "../../tables/triggers/FoundColumns.ts"
 import { functionPrefix, type Names } from "./LogNames.ts"
 
 /** The `QUEUE` of a table's declarations without the option `cache`. */
-const queueOf = ({ schema, table }: Rule) =>
-  RuleNames.queue(RuleNames.ofTable(table, [TableTags.ofTable(schema, table), ""], [])).slice(-8)
+const queueOf = ({ schema, table }: Rule) => {
+  const name = RuleNames.ofTable(table, [TableTags.ofTable(schema, table), /* cache */ ""], /* columns */ [])
+  // Without its `COLUMNS`, the name ends with the eight digits of `QUEUE`.
+  return RuleNames.queue(name).slice(-8)
+}
 
 /** {@link queueOf} as an expression of SQL, for a name that needs no escape in a tag. */
 const queueIn = (name: string) =>
   `left(encode(sha256(convert_to('["${tagPrefix}' || ${name} || '",""]', 'UTF8')), 'hex'), 8)`
 
 /**
- * The SQL condition that a trigger function, whose name has the parts `beginning` and `queue`, may have been declared
- * for the table `relname`:
+ * The SQL condition that the trigger function `noter`, whose name has the parts `beginning` and `queue`, may have been
+ * declared for the table `relname`:
  *
  * 1. It may if `queue` is the hash of the table's name, with or without its schema.
  * 2. It cannot if `beginning` does not fit the table's name. An underscore may stand for any other character.
@@ -44,6 +47,22 @@ const mayBeDeclared = `case
           else concat(nspname, relname) ~ '[^A-Za-z0-9_]'
             or queue <> all (queues) and (select cardinality(${FoundColumns.listedIn("prosrc")}) = 0 from pg_proc where oid = noter) end`
 
+/** A subquery for the parts of the name of `noter`. It has no row unless that is a trigger function of this log. */
+const nameParts = ({ schema }: Names) =>
+  `(select split_part(substr(proname, ${functionPrefix.length + 1}), '@', 1), left(split_part(proname, '@', 2), 8) from pg_proc
+        where oid = noter and pronamespace = to_regnamespace(${literal(identifier(schema))}) and proname ^@ ${literal(functionPrefix)}
+        offset 0) as own (beginning, queue)`
+
+/**
+ * A subquery over the table `member` and its ancestors: whether any is among this program's (`is_on_listed`), and
+ * whether `noter` may have been declared for any (`is_declared`). `offset 0` keeps the planner to the indexes.
+ */
+const findings = `(with recursive line (ancestor) as (
+          select member::oid union select inhparent from line, lateral (select inhparent from pg_inherits where inhrelid = ancestor offset 0) as parents
+        ) select bool_or(ancestor = any (roots)) as is_on_listed, bool_or(${mayBeDeclared}) as is_declared
+        from line, lateral (select relname::text, (select nspname::text from pg_namespace where oid = relnamespace)
+          from pg_class where oid = ancestor offset 0) as named (relname, nspname)) as found`
+
 /**
  * A query for each pair of a trigger function (`noter`) and a table (`member`), for the triggers that pass `test`. It
  * needs a relation `listed` with the oids (`roots`) and the `QUEUE` hashes (`queues`) of this program's tables.
@@ -51,20 +70,12 @@ const mayBeDeclared = `case
  * `is_listed` says that the pair concerns one of those tables. `is_left` says that the triggers are left over, and that
  * this role can drop them, which only the table's owner may.
  */
-const triggerTablesOf = (
-  { schema }: Names,
-  test: string
-) => `select noter, member, is_on_listed or queue = any (queues) as is_listed,
+const triggerTablesOf = (names: Names, test: string) =>
+  `select noter, member, is_on_listed or queue = any (queues) as is_listed,
         not is_declared and (select pg_has_role(relowner, 'usage') and relpersistence <> 't' from pg_class where oid = member) as is_left
       from listed, (select distinct tgfoid, tgrelid::regclass from pg_trigger where ${test}) as pairs (noter, member),
-      lateral (select split_part(substr(proname, ${functionPrefix.length + 1}), '@', 1), left(split_part(proname, '@', 2), 8) from pg_proc
-        where oid = noter and pronamespace = to_regnamespace(${literal(identifier(schema))}) and proname ^@ ${literal(functionPrefix)}
-        offset 0) as own (beginning, queue),
-      lateral (with recursive line (ancestor) as (
-          select member::oid union select inhparent from line, lateral (select inhparent from pg_inherits where inhrelid = ancestor offset 0) as parents
-        ) select bool_or(ancestor = any (roots)) as is_on_listed, bool_or(${mayBeDeclared}) as is_declared
-        from line, lateral (select relname::text, (select nspname::text from pg_namespace where oid = relnamespace)
-          from pg_class where oid = ancestor offset 0) as named (relname, nspname)) as found`
+      lateral ${nameParts(names)},
+      lateral ${findings}`
 
 /** The rest of a block that drops the triggers of the query `leftovers`, and their function if it has no others. */
 const drop = `
@@ -86,15 +97,22 @@ const drop = `
     end`
 
 /**
- * PL/pgSQL that adds a step to a migration for each function with leftover triggers that concerns these tables: it has
- * a trigger on one of them, or declares one. A step is a query for the tables to lock (in the array `locks`) and the
- * SQL to run then (in `works`). `LockRetries` runs the steps, and tries again while a table is busy.
+ * PL/pgSQL that adds a step to a migration for each function (`wanted`) with leftover triggers that concerns these
+ * tables: it has a trigger on one of them, or declares one. A step is two texts, which `LockRetries` runs later:
  *
- * A step looks for its tables again once it has locked them, since one may have been renamed back. After the
- * `patience`, an interval of SQL that counts from the step's first attempt (`$1`), it leaves a locked table for the
- * next run.
+ * ```sql
+ * -- In the array `locks`, the tables to lock:
+ * select * from (LEFTOVERS) as leftovers where clock_timestamp() < $1 + interval '3 seconds'
+ * -- In the array `works`, what to do then:
+ * do 'declare leftovers text := LEFTOVERS; noter text; step record; DROP'
+ * ```
+ *
+ * So a step looks for its tables again once it has locked them, since one may have been renamed back. After the
+ * `patience`, which counts from the step's first attempt (`$1`), it leaves a locked table for the next run.
  */
 export const steps = (names: Names, tables: ReadonlyArray<Rule>, patience: string): string => {
+  // This becomes LEFTOVERS once the loop has filled in the queues (`%L`) and one function's oid (`%s`). Dropping a
+  // trigger needs a lock that stops readers too (`is_exclusive`), and parents are locked before their partitions.
   const ofFunction = `with listed (roots, queues) as (select '{}'::oid[], %L::text[])
       select noter, member, true as is_exclusive from (${triggerTablesOf(names, "tgfoid = %s")}) as places
       where is_left order by (select relispartition from pg_class where oid = member)`

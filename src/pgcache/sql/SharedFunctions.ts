@@ -29,8 +29,8 @@ import type { Names } from "./LogNames.ts"
 import { limits, microseconds, type Routine, writeSignature } from "./LogSql.ts"
 
 /**
- * How long a first record waits for its lock on the log, and how long for any other lock. The other lock is usually the
- * one under which PostgreSQL adds a page to the table, and a stalled backend may hold it.
+ * How long a first record waits for its lock on the log, as the trigger function's own `lock_timeout`, and how long for
+ * any other lock. That is usually the one under which PostgreSQL adds a page, and a stalled backend may hold it.
  */
 export const tableTimeout = "250ms"
 const stallTimeout = "5s"
@@ -54,15 +54,19 @@ const notedName = (column: string) => `'${NamedTable.nameOf(`' || ${column} || '
 
 /**
  * The part of {@link write} that sets `note` from the rows in `changes`. If the user has declared the table's columns,
- * each row is an object that goes into the record as it is. If the table is given only by its name, each row is an
- * array with the values of `columns`, and the record gets their hashes. `kept` tells the columns that an update has
- * left unchanged.
+ * each row is an object that goes into the record as it is, such as `{"org": "7"}`. If the table is given only by its
+ * name, each row is an array with the values of `columns`, and the record gets their hashes, as in `{"digest(org)":
+ * "7902…"}`. `kept` tells the columns that an update has left unchanged. The branches are, in order:
  *
- * An SQLSTATE of class 22 or 54 in `step` means that the first attempt has failed on the values or their size, so the
- * record says only that unknown rows have changed. The subquery around `changes` hides its length, which would make
- * PostgreSQL plan each call anew.
+ * 1. One row, or an update that leaves its recorded values alone: the record is one object.
+ * 2. No rows: there is no record.
+ * 3. The step `further` has its record already, and leaves the enclosing block `first_note` for the insertion.
+ * 4. Several rows: the record is an array. A subquery hides their number, for which PostgreSQL would plan each call.
+ * 5. Too many rows: the trigger is asked for a summary.
+ * 6. Otherwise the record is that summary, or says only that unknown rows have changed.
  */
 const makeNote = () => {
+  // An SQLSTATE of class 22 or 54 means that the first attempt has failed on the values or their size.
   const isReadable = "(step ~ '^(22|54)') is not true"
   const start = `case when kept is null then '{}' else jsonb_build_object(${literal(keptKey)}, kept) end`
   return `if (cardinality(changes) = 1 or cardinality(changes) = 2 and changes[1] = changes[2]) and ${isReadable} then
@@ -95,20 +99,26 @@ const makeNote = () => {
 
 /**
  * The function that makes a record and writes it. `declaration` names the `PgCache.table` whose rows have changed. It
- * returns null (`nothing`) if no record is left to write. A trigger calls it up to three times, with these values of
- * `step`:
+ * returns null (`nothing`) if no record is left to write. A trigger calls it so, with three values of `step`:
  *
- * 1. Null, in an exception block. It writes the record if that is the transaction's first, and otherwise returns it.
- * 2. The SQLSTATE, if the first call has failed (`55P03` is a lock timeout). It tries again. After {@link tooManyRows},
- *    the trigger passes a summary of the rows in `note`.
- * 3. `further`, outside the block, with the record that an earlier call has returned in `note`. It only inserts that.
+ * ```sql
+ * begin
+ *   note := write(step null);       -- writes a transaction's first record, and returns any later one
+ * exception when others then
+ *   note := write(step sqlstate);   -- tries again, after tooManyRows with a summary in note. 55P03 is a lock timeout
+ * end;
+ * if note is not null then write(step 'further'); end if;   -- only inserts the returned record, outside the block
+ * ```
  */
 const write = (names: Names): Routine => {
   const { log } = names
   const state = `coalesce(current_setting('${names.flag}', true), '')`
+  // A subscriber of logical replication applies many rows in one transaction, but may reset the flag after each.
   const isReplica = "current_setting('session_replication_role') = 'replica'"
   // True if some process has deleted old records from the log within the last `limits.unpruned` transactions.
   const isPruned = `abs(txid_current() - coalesce(pg_sequence_last_value(${literal(names.lastPrune)}), 0)) <= ${limits.unpruned}`
+  // Only the usual case goes straight to the insertion: the first attempt at a first record, while the log is pruned.
+  const needsChecks = `case when ${state} = '' and step is null and not ${isReplica} then not ${isPruned} else true end`
   return {
     signature: writeSignature(names),
     header: "returns jsonb language plpgsql",
@@ -126,7 +136,7 @@ const write = (names: Names): Routine => {
   begin
     <<first_note>> begin
     ${makeNote()}
-    if (case when ${state} = '' and step is null and not ${isReplica} then not ${isPruned} else true end) then
+    if (${needsChecks}) then
       if ${state} = 'written' then return note; end if;
       -- Any writer can set the flag, so it counts only if there has been a loss during this transaction.
       if ${state} = 'lost' then
@@ -157,7 +167,15 @@ const write = (names: Names): Routine => {
   }
 }
 
-/** Gives the query that sums up a large statement's rows, for a table that is given only by its name. */
+/**
+ * The function that gives the text of the query which sums up a large statement's rows, for a table that is given only
+ * by its name. It takes the recorded columns and `tg_op`. For an insert, the text is roughly:
+ *
+ * ```sql
+ * with changed as (table new_rows) select jsonb_agg(entry), count(*) from (
+ *   select each distinct digest of "id" in changed, as {"digest(id)": …} union all select the same for "org")
+ * ```
+ */
 const summary = (names: Names): Routine => {
   const ofColumn = ChangedRows.entriesOf("%1$L", NamedTable.digestIn(ColumnKinds.textIn("r.%2$I", undefined)))
   const entries = `(select coalesce(string_agg(format(${literal(ofColumn)}, ${notedName("name")}, name), ' union all '),
