@@ -4,68 +4,59 @@
  * **That only decides what a call costs, and never which value it gets.** A valid entry is always used. A **load** is a
  * run of the function whose result may be cached, and its `LoadCost` is what it is charged to an account.
  *
- * New keys, repeated keys and **bursts** (concurrent calls of one key) each have an {@link Account}. Loads are charged
- * to it, and results that are read again pay it back. It **closes** when too many results have ended unread. A
- * **private** result is one that only its own caller may have. A miss is admitted if one of these holds:
+ * New keys, repeated keys and **bursts** (concurrent calls of one key) each have an {@link Account}. A result that ends
+ * unread adds its price, at most 1/8, to the account's waste, and a result's first hit takes 1 off. At a waste of 8,
+ * the account **closes**. A miss is admitted if one of these holds:
  *
  * 1. A recent result of its key was read. So hot keys keep their hits beside any number of others.
  * 2. Its account is open. If only that of new keys has closed, a key is stored when it comes again.
  * 3. Other calls of its key are running, and may share a load with it.
  * 4. It is its key's trial, which is one call in 200. A hit of that result opens the account again.
  *
- * Suppose that a row changes between all reads. After 264 loads, the account of repeated keys closes. Later the writes
- * stop. Within 200 calls a trial stores the row, the next call hits, and the query's other keys are admitted again.
+ * Suppose that a row changes between all reads. After 200 free loads and 64 wasted ones, the account of repeated keys
+ * closes. Later the writes stop. Within 200 calls a trial stores the row, the next call hits, and the account opens.
  */
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import * as Refusal from "../../tables/Refusal.ts"
 import { Account, LoadCost, limits, priceOf } from "../memory/Account.ts"
 import { hashOf, KeyHistory } from "../memory/KeyHistory.ts"
 import type { Content } from "../memory/Memory.ts"
+import { BatchRisk } from "./BatchRisk.ts"
 import { KeyDiagnosis } from "./KeyDiagnosis.ts"
-import type { Call } from "./QueryCall.ts"
+import * as KeyState from "./KeyState.ts"
+import type { AnyCall } from "./QueryCall.ts"
 import type { Load } from "./QueryLoad.ts"
-import * as Services from "./Services.ts"
 
 /** Once the account of bursts has closed, so many calls of a key must be running to count as a burst. */
 const minBurst = 3
 
 const unprofitable = Refusal.make("unprofitable")
 
-/** What the queries of one layer have in common. */
-class LayerState {
-  readonly keys = new KeyHistory()
-  /**
-   * Whether a skipped call may have begun a `RequestResolver`'s batch, and whether any load has got a **foreign
-   * answer**: one from a batch that may have run with another caller's services.
-   */
-  hasSkippedBatch = false
-  hasForeignAnswer = false
-}
-
-const layerStateOf = ClientContext.slot(() => new LayerState())
+const keyHistoryOf = ClientContext.slot(() => new KeyHistory())
 
 export class Admission {
-  readonly #layer: LayerState
+  /** The recent keys of all the layer's queries. */
+  readonly #keys: KeyHistory
+  readonly #batchRisk: BatchRisk
   readonly #newKeys = new Account()
   readonly #repeatedKeys = new Account()
   readonly #bursts = new Account()
+  /** Looks for an argument or a service that keeps the keys from ever repeating. */
   readonly diagnosis = new KeyDiagnosis(this.#newKeys)
   /** How many skipped calls are running, by their keys in memory. */
   readonly #skipped = new Map<string, number>()
-  /** How many of the query's last loads in a row could not be shared. */
+  /** How many of the query's last loads in a row were **private**: only for their own callers, as after a write. */
   #privateLoads = 0
   /** How many results it has loaded for repeated keys. */
   #repeatedLoads = 0
   /** For how many milliseconds its last result was stored. A key that comes again later counts as new. */
   #lifetime = Infinity
-  /** Whether any of its loads has asked a resolver, and whether any has awaited a promise that was not observed. */
-  #asksResolver = false
-  #awaitsUnseen = false
   /** Whether any of its loads has called another query. */
   hasInner = false
 
-  constructor(layer: LayerState) {
-    this.#layer = layer
+  constructor(context: ClientContext.ClientContext) {
+    this.#keys = keyHistoryOf(context)
+    this.#batchRisk = new BatchRisk(context)
   }
 
   /** Whether its callers can expect to use each other's loads. */
@@ -74,9 +65,9 @@ export class Admission {
   }
 
   /** Admits a miss, or gives undefined to skip it. `isAwaited` says that others are waiting for a load of its key. */
-  admit<A, E, R>(call: Call<A, E, R>, isAwaited: boolean): LoadCost | undefined {
+  admit(call: AnyCall, isAwaited: boolean): LoadCost | undefined {
     const { cache, clock, memoryKey } = call
-    const [keys, hash, last] = [this.#layer.keys, hashOf(memoryKey), cache.memory.find(memoryKey)?.content.loadCost]
+    const [keys, hash, last] = [this.#keys, hashOf(memoryKey), cache.memory.find(memoryKey)?.content.loadCost]
     const isRepeated = keys.isRepeated(hash, clock.currentTimeMillisUnsafe(), this.#lifetime)
     // Other keys may have evicted this key from `keys` while it had only hits.
     if (last?.isRead === true && !last.hasEnded) keys.onRead(hash)
@@ -86,26 +77,18 @@ export class Admission {
     if (keys.hasEarnedLoad(hash)) return new LoadCost(undefined, hash)
     const account = isRepeated ? this.#repeatedKeys : this.#newKeys
     if (isRepeated) this.diagnosis.onRepeat()
-    if (account.isOpen || this.#mustObserve(call)) return new LoadCost(account, hash)
+    // An enclosing cached query must learn the rows that this call reads. And an audit is there to check each load.
+    const isNeeded = call.outer.length > 0 || cache.auditor !== undefined
+    if (account.isOpen || isNeeded || this.#batchRisk.forbidsSkipping(call)) return new LoadCost(account, hash)
     const isBurst = isAwaited || (this.#skipped.get(memoryKey) ?? 0) >= (this.#bursts.isOpen ? 1 : minBurst)
     if (isBurst && this.isShareable) return new LoadCost(this.#bursts, hash)
     return keys.takeTrial(hash) ? new LoadCost(account, hash) : undefined
   }
 
-  /** Whether anything but its own entry needs to know what a call reads. */
-  #mustObserve<A, E, R>({ cache, outer, query }: Call<A, E, R>): boolean {
-    // An enclosing cached query depends on the rows that this call reads. And an audit is there to check each load.
-    if (outer.length > 0 || cache.auditor !== undefined) return true
-    // A load is not stored if it joins the resolver's batch of a skipped call, so trials could fail for ever.
-    if (this.#asksResolver && this.#layer.hasForeignAnswer) return true
-    // A DataLoader's batch reads the `AsyncLocalStorage` of its first caller, so that call must be observed too.
-    return this.#awaitsUnseen && query.hasReads && query.services.known.some(({ key }) => Services.storageOf(key.key))
-  }
-
   /** Counts a skipped call as running, until the function that it gives is called. */
   beginSkipped(memoryKey: string): () => void {
     const skipped = this.#skipped
-    this.#layer.hasSkippedBatch ||= this.#asksResolver
+    this.#batchRisk.onSkipped()
     skipped.set(memoryKey, (skipped.get(memoryKey) ?? 0) + 1)
     return () => {
       const others = (skipped.get(memoryKey) ?? 1) - 1
@@ -115,21 +98,22 @@ export class Admission {
   }
 
   /** Says why a call was skipped. The keys of a query whose results cannot be stored anyway are not diagnosed. */
-  onSkipped<A, E, R>(call: Call<A, E, R>): Refusal.Refusal {
+  onSkipped(call: AnyCall): Refusal.Refusal {
     return (this.isShareable ? this.diagnosis.onSkipped(call) : undefined) ?? unprofitable
   }
 
   /** Counts a load that has ended, other than by an interruption. A failure has no `content`. */
-  onLoaded<A, E, R>(call: Call<A, E, R>, load: Load, content?: Content): void {
+  onLoaded(call: AnyCall, load: Load, content?: Content): void {
     const { reliesOnConfirmation, loadCost } = call
-    this.#recordWaits(load)
+    this.hasInner ||= load.hasInner
+    this.#batchRisk.onLoaded(load)
     // A load that has returned without any statement says nothing of the query's other keys.
     const isEarlyReturn = load.refusal?.reason === "no_statement"
     if (isEarlyReturn && call.tally.hasShownStatement) return
     if (content !== undefined && !isEarlyReturn) this.#privateLoads = load.isPrivate ? this.#privateLoads + 1 : 0
     // A load that could not rely on a query for new changes, as in an outage, cannot be stored, and is not charged.
     if (loadCost === undefined || !reliesOnConfirmation) return
-    this.#layer.keys.onLoaded(loadCost.hash)
+    this.#keys.onLoaded(loadCost.hash)
     const isLost = content === undefined || load.isPrivate
     // The first results for repeated keys are free, since a test or a short job gains nothing by skipping the cache.
     if (!isLost && loadCost.account === this.#repeatedKeys && this.#repeatedLoads++ < limits.freeLoads) return
@@ -139,24 +123,11 @@ export class Admission {
     else if (loadCost.account === this.#newKeys) this.diagnosis.onLoaded(call, load, content)
   }
 
-  /** Remembers whether a load has waited for a resolver or an unobserved promise, for `#mustObserve`. */
-  #recordWaits(load: Load): void {
-    const [layer, { recording, refusal }] = [this.#layer, load]
-    this.hasInner ||= load.hasInner
-    if (recording === undefined) return
-    this.#asksResolver ||= recording.hasBatch || recording.hasBegunBatch || recording.hasForeignAnswer
-    this.#awaitsUnseen ||= recording.hasUnseenPromise
-    if (!recording.hasForeignAnswer) return
-    layer.hasForeignAnswer = true
-    // The batch may be a skipped call's, which is not the user's fault. `isGuess` suppresses the refusal's warning.
-    if (layer.hasSkippedBatch && refusal !== undefined) load.refusal = { ...refusal, isGuess: true }
-  }
-
   /**
    * Registers a stored result with its account, which counts it as waste if it expires or is dropped unread. `asOf`
    * numbers the last query for changes before its load.
    */
-  onStored<A, E, R>({ cache, clock, loadCost }: Call<A, E, R>, { expiresAt }: Content, asOf: number): void {
+  onStored({ cache, clock, loadCost }: AnyCall, { expiresAt }: Content, asOf: number): void {
     if (loadCost === undefined) return
     const now = clock.currentTimeMillisUnsafe()
     this.#lifetime = expiresAt - now
@@ -174,11 +145,21 @@ export class Admission {
     if (loadCost === undefined || loadCost.isRead) return
     loadCost.isRead = true
     loadCost.account?.earn()
-    this.#layer.keys.onRead(loadCost.hash)
+    this.#keys.onRead(loadCost.hash)
   }
 }
 
 const byQuery = ClientContext.slot(() => new WeakMap<object, Admission>())
 
-export const admissionOf = <A, E, R>({ cache: { context }, query }: Call<A, E, R>): Admission =>
-  byQuery(context).getOrInsertComputed(query.id, () => new Admission(layerStateOf(context)))
+export const admissionOf = ({ cache: { context }, query }: AnyCall): Admission =>
+  byQuery(context).getOrInsertComputed(query.id, () => new Admission(context))
+
+/** Whether a miss is worth caching. If not, its invalid entry is removed, so that later calls know that they miss. */
+export const isAdmitted = (call: AnyCall): boolean => {
+  call.loadCost ??= admissionOf(call).admit(call, KeyState.isAwaited(call))
+  if (call.loadCost === undefined) call.cache.memory.remove(call.memoryKey)
+  return call.loadCost !== undefined
+}
+
+/** Whether a miss was admitted although most of its kind are skipped, as a trial is. */
+export const hasClosedAccount = ({ loadCost }: AnyCall): boolean => loadCost?.account?.isOpen === false

@@ -2,18 +2,24 @@
  * Notices that a load (a run of a cached query's function) has sent PostgreSQL a time which it may have computed from
  * `Date.now()`, such as "15 minutes ago". The result then gets old as time passes, although no write invalidates it.
  *
- * Such a time has a **grain**: it changes each millisecond, or was rounded to a second, a minute, or a day. It also
- * lies close to the present, or a round distance from it. A constant or an id may look the same by chance, so such a
- * time is only a **candidate**. For a rounded one, the entry merely expires when the rounding would give another time,
- * as at the next full minute. A time stops being a candidate when a later load of the key still sends it, although a
- * computed time would have changed by then.
+ * Such a time has a **grain**, the unit to which it was rounded, and lies close to the present or a round distance from
+ * it. A constant or an id may look the same by chance, so a time is only a **candidate**, of the finest grain that
+ * fits. It loses a grain when a later load of the key still sends it, although a computed time would have changed by
+ * then. For a load at 12:05:07.250:
+ *
+ * | time sent    | grain                                                | finding                       |
+ * | ------------ | ---------------------------------------------------- | ----------------------------- |
+ * | 11:50:07.250 | a millisecond, since it is whole seconds away        | it perhaps reads the clock    |
+ * | 12:05:00.000 | a second                                             | it may change at 12:05:07.500 |
+ * | 12:05:00.000 | a minute, if a load has sent it a second ago already | it may change at 12:06        |
+ * | 00:00:00.000 | none, but it may be the start of an hour or a day    | it may change at 12:15        |
  */
 import { Lru } from "../../core/runtime/Lru.ts"
 import type { SentStatement } from "../../tables/observe/Recording.ts"
 import * as Parsed from "../../tables/text/Parsed.ts"
 import { day, Scanner } from "../../tables/text/Times.ts"
 import { isClient } from "./Fingerprints.ts"
-import type { Call } from "./QueryCall.ts"
+import type { AnyCall } from "./QueryCall.ts"
 import type { Load } from "./QueryLoad.ts"
 import type { Tally } from "./Tally.ts"
 
@@ -49,20 +55,24 @@ const grainOf = (time: number, from: number, to: number, steadyFor: number) =>
     return Math.abs(time - from) <= near || isStepsAway(time, step, first, last)
   })
 
+/** When a rounded time may next change after `from`. In any zone, hours and days start at a full quarter of an hour. */
+const nextChangeOf = (time: number, grain: ReturnType<typeof grainOf>, from: number): number => {
+  const span = grain?.changesEach ?? (time % quarterHour === 0 ? quarterHour : undefined)
+  return span === undefined ? Infinity : (Math.floor(from / span) + 1) * span
+}
+
 /** What the last load of a key with a candidate has sent. */
 interface Earlier {
   /** Its times, each with the end of the first load that has sent it. */
   readonly times: ReadonlyMap<number, number>
   /** Whether a time with the grain of a millisecond was a whole number of seconds away from the clock. */
-  readonly isShifted: boolean
+  readonly isWholeSecondsAway: boolean
 }
 
 /** The memory for the {@link Earlier} records of each query, in bytes. */
 const maxBytes = 1_000_000
 
-/**
- * The records of each query, by cache key. A query's `Tally`, its object of statistics, only serves as its identity.
- */
+/** The records of each query, by cache key. Its `Tally`, its object of statistics, only serves as its identity. */
 const byTally = new WeakMap<Tally, Lru<string, Earlier>>()
 
 const makeMemory = () =>
@@ -75,11 +85,7 @@ const makeMemory = () =>
 const idList = { length: 10, within: 400 * day }
 
 /** The times that a load has sent, or has passed to other queries, other than its own arguments. */
-const timesOf = <A, E, R>(
-  { args }: Call<A, E, R>,
-  load: Load,
-  statements: ReadonlyArray<SentStatement>
-): ReadonlyArray<number> => {
+const timesOf = ({ args }: AnyCall, load: Load, statements: ReadonlyArray<SentStatement>): ReadonlyArray<number> => {
   // Each find has two meanings, since a text without a zone may be in UTC or in local time. The scanner searches values
   // with all their parts, but skips database clients (`isClient`).
   const found: Array<readonly [number, number]> = []
@@ -108,8 +114,8 @@ export interface Finding {
  * Judges the times that a load has sent. `from` is when the load began, by `Date.now()`. It gives undefined if none of
  * them may have been computed from the clock.
  */
-export const judge = <A, E, R>(
-  call: Call<A, E, R>,
+export const judge = (
+  call: AnyCall,
   load: Load,
   statements: ReadonlyArray<SentStatement>,
   from: number
@@ -118,26 +124,24 @@ export const judge = <A, E, R>(
   if (times.length === 0) return undefined
   const [to, earlierLoads] = [Date.now(), byTally.getOrInsertComputed(call.tally, makeMemory)]
   const earlier = earlierLoads.use(call.memoryKey)
-  const nextMultipleOf = (span: number) => (Math.floor(from / span) + 1) * span
   let changesAt = Infinity
-  let [hasGrain, changesEachMillisecond, isRound, isPresent] = [false, false, false, false]
+  let [hasGrain, changesEachMillisecond, isWholeSecondsAway, isPresent] = [false, false, false, false]
   for (const time of times) {
-    const grain = grainOf(time, from, to, from - (earlier?.times.get(time) ?? from))
+    const steadyFor = from - (earlier?.times.get(time) ?? from)
+    const grain = grainOf(time, from, to, steadyFor)
     hasGrain ||= grain !== undefined
     if (grain?.size === 1) {
       changesEachMillisecond = true
-      isRound ||= isStepsAway(time, second, from, to)
+      isWholeSecondsAway ||= isStepsAway(time, second, from, to)
       isPresent ||= time >= from && time <= to
-    } else if (grain !== undefined) changesAt = Math.min(changesAt, nextMultipleOf(grain.changesEach))
-    // It may be the start of an hour or of a day, in any zone, and those stay the same for long.
-    else if (time % quarterHour === 0) changesAt = Math.min(changesAt, nextMultipleOf(quarterHour))
+    } else changesAt = Math.min(changesAt, nextChangeOf(time, grain, from))
   }
   if (hasGrain) {
     const firstSent = new Map(times.map((time) => [time, earlier?.times.get(time) ?? to]))
-    earlierLoads.set(call.memoryKey, { times: firstSent, isShifted: isRound })
+    earlierLoads.set(call.memoryKey, { times: firstSent, isWholeSecondsAway })
   }
   // One round distance from the clock may be chance, but not two in successive loads.
-  const isCertain = isPresent || (isRound && earlier?.isShifted === true)
+  const isCertain = isPresent || (isWholeSecondsAway && earlier?.isWholeSecondsAway === true)
   if (changesEachMillisecond) return { changesAt, readsClock: isCertain ? "certain" : "perhaps" }
   return changesAt < Infinity ? { changesAt, readsClock: "no" } : undefined
 }

@@ -15,7 +15,7 @@ import * as RowTimes from "../../tables/observe/RowTimes.ts"
 import * as Refusal from "../../tables/Refusal.ts"
 import * as ClockParameters from "./ClockParameters.ts"
 import * as Moments from "./Moments.ts"
-import type { Call } from "./QueryCall.ts"
+import type { AnyCall } from "./QueryCall.ts"
 import type { Load } from "./QueryLoad.ts"
 
 /**
@@ -23,9 +23,9 @@ import type { Load } from "./QueryLoad.ts"
  * it before the load's function runs. The function may read the platform's clock (`real`) or Effect's (`ofClock`),
  * which differ under a test clock, so times are kept by both.
  */
-export const begin = <A, E, R>({ clock }: Call<A, E, R>, load: Load, recording: Recording): void => {
-  load.began = Moments.now(clock)
-  recording.timesSince = Math.min(load.began.real, load.began.ofClock)
+export const begin = ({ clock }: AnyCall, load: Load, recording: Recording): void => {
+  load.startTime = Moments.now(clock)
+  recording.timesSince = Math.min(load.startTime.real, load.startTime.ofClock)
 }
 
 /** Under a `ttl`, a result counts as changing with time if a parameter will change within so many milliseconds. */
@@ -37,7 +37,7 @@ const clockParameterRefusal = Refusal.make("time", "the clock for a parameter")
  * Limits the lifetime of a finished load's result, and of the cached queries that have called it, by the times in its
  * rows. If an SQL parameter seems computed from the clock and the query has no `ttl`, the result is not stored.
  */
-export const apply = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recording, exit: Exit.Exit<A, E>): void => {
+export const apply = (call: AnyCall, load: Load, recording: Recording, exit: Exit.Exit<unknown, unknown>): void => {
   const { hasUnseenWait, statements, timesSince } = recording
   const expireBy = (times: ReadonlyArray<number> | undefined) => {
     if (times === undefined || times.length === 0) return
@@ -52,11 +52,11 @@ export const apply = <A, E, R>(call: Call<A, E, R>, load: Load, recording: Recor
   // Times among the SQL parameters may come from the clock too. One like `new Date()` may change each millisecond
   // (`readsClock`), so the result is neither stored nor shared (`keepPrivate`). A rounded one, like the start of today,
   // holds until `changesAt`, and so does the result.
-  const found = load.began && ClockParameters.judge(call, load, statements, load.began.real)
+  const found = load.startTime && ClockParameters.judge(call, load, statements, load.startTime.real)
   if (found === undefined) return
   // A `ttl` says for how long a result may lag behind a parameter, as it does for `now()`. `isTimed` then makes the
   // results of the calling queries expire with this one.
   if (call.query.hasTtl) load.isTimed ||= found.readsClock !== "no" || found.changesAt <= Date.now() + minute
-  else if (found.readsClock === "no") load.endAt({ real: found.changesAt, ofClock: Infinity })
+  else if (found.readsClock === "no") load.expireAt({ real: found.changesAt, ofClock: Infinity })
   else load.keepPrivate({ ...clockParameterRefusal, isGuess: found.readsClock === "perhaps" })
 }

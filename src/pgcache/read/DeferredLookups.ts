@@ -10,9 +10,10 @@
  * is known only after a further **confirmation**, the query for new change records. Without it:
  *
  * 1. A cached query reads a todo and its author.
- * 2. The author is renamed, and a read gets that change record.
- * 3. The todo is deleted, so the lookup does not find the author.
- * 4. Without the todo's record, the read would get the old name.
+ * 2. The author is renamed. A read gets that record, so the entry needs its lookup.
+ * 3. The todo is deleted. That record has not arrived yet.
+ * 4. The lookup finds no author, so the entry gets no author's tag, and the rename seems not to concern it.
+ * 5. The read is served the old name.
  *
  * An entry is often invalidated by a joined row, and its successor then needs the same lookup. So a lookup's answer is
  * cached in memory too, until a row that the lookup has read changes. If the record of such a change has not arrived
@@ -28,15 +29,10 @@ import type { Memo, Packed } from "../../tables/derive/KeyLookup.ts"
 import { limits } from "../../tables/derive/Planner.ts"
 import { type Log, tagsOf } from "../log/Log.ts"
 import { type DeferredJoins, type Entry, type Memory, tagsOfJoins } from "../memory/Memory.ts"
-import type { Cache } from "./QueryCall.ts"
+import type { AnyCall } from "./QueryCall.ts"
 import type { Tally } from "./Tally.ts"
 
-/** What a key lookup needs of a call: its layer, its key in memory, and its query's statistics. */
-interface CallParts {
-  readonly cache: Cache
-  readonly memoryKey: string
-  readonly tally: Tally
-}
+type CallParts = Pick<AnyCall, "cache" | "memoryKey" | "tally">
 
 const running = new WeakMap<DeferredJoins, Fiber.Fiber<boolean>>()
 
@@ -64,7 +60,7 @@ const memoOf = (log: Log, memory: Memory, { key }: Packed): Memo => {
 
 /**
  * Runs an entry's key lookups. If neither the entry's own rows nor the joined ones have changed since `asOf`, the entry
- * gets the tags of the joined rows, and this gives true.
+ * gets the tags of the joined rows, and this gives true. `tally` only collects the query's statistics.
  */
 const lookUp = Effect.fnUntraced(function* (
   log: Log,
@@ -83,14 +79,14 @@ const lookUp = Effect.fnUntraced(function* (
       for (const tag of join.tags) joinedTags.push(tag)
       continue
     }
-    // Without an answer by the deadline, `run` gives rows that the join does not restrict. `tagsOf` gives undefined if
-    // the table's triggers do not work.
-    for (const rows of yield* lookup.run(deadline, undefined, memoOf(log, memory, join.lookup))) {
-      tally.narrowed.addCause(rows)
-      for (const tag of tagsOf(log, rows) ?? join.tags) joinedTags.push(tag)
+    // A selection describes rows of one table, such as "users with the id 7 or 9". After the deadline, it is as broad
+    // as before the lookup. It has no tags if the table's triggers do not work.
+    const selections = yield* lookup.run(deadline, /* connectedBy */ undefined, memoOf(log, memory, join.lookup))
+    for (const selection of selections) {
+      tally.narrowed.addCause(selection)
+      for (const tag of tagsOf(log, selection) ?? join.tags) joinedTags.push(tag)
     }
   }
-  // `tally` only collects the query's statistics.
   tally.onLookedUp(tagsOfJoins(joins), [...entry.tags.tags.map(({ plain }) => plain), ...joinedTags])
   const isUnchangedSince = (sequenceNumber: number) => {
     const { history } = memory
@@ -100,8 +96,7 @@ const lookUp = Effect.fnUntraced(function* (
     return false
   }
   if (!isUnchangedSince(asOf)) return false
-  // Wait for a confirmation that is sent after now (`tick`), and check the change records that have come since the
-  // first check.
+  // The further confirmation must be sent after now (`tick`). Only the records since the first check are left then.
   const checked = log.follower.position?.sequenceNumber ?? asOf
   if (!(yield* log.confirmations.after(ReadGroups.tick())) || !isUnchangedSince(checked)) return false
   memory.narrow(memoryKey, joinedTags)

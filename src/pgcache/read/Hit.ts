@@ -1,18 +1,16 @@
 /**
  * A call of a `PgCache.query`, up to its hit. **It uses an entry only after a confirmation that was sent after the call
  * began.** A confirmation is one query that fetches the new change records from PostgreSQL, and flags the entries that
- * they end. A **load** is a run of the query's function. If that function calls another query, the load is **around**
- * the inner call (in its `outer`), and inherits the inner result's tags, which name the rows that were read.
+ * they end.
  *
- * 1. {@link read} makes the key, and leaves the callers that must not use memory to `Miss.ts`.
- * 2. {@link confirm} waits for the confirmation. In `together`, only the first of several reads has to wait.
- * 3. {@link find} gives the caller a copy of the entry's value. Otherwise {@link miss} joins or begins a load.
+ * 1. {@link read} makes the key, and sends the callers that must not use memory around the cache.
+ * 2. {@link confirm} chooses the confirmation, and waits for it.
+ * 3. {@link find} gives the caller a copy of the entry's value.
+ * 4. Otherwise {@link miss} joins or begins a **load**, which is a run of the query's function.
  *
  * Calls and confirmations take sequence numbers from one counter. Suppose that confirmation 10 is under way, a write
  * commits, and a call begins at 11. Confirmation 10 may not have seen that write, so the call waits for 12, as do all
  * calls that begin before 12 is sent. That flags the entry, and the call misses.
- *
- * A miss is **admitted** if it seems worth caching, as when recent loads earned hits. `Miss.skip` runs others uncached.
  *
  * The steps call each other directly, and make an effect only where they must wait.
  */
@@ -23,25 +21,21 @@ import * as Namespaces from "../../cache/context/Namespaces.ts"
 import * as Owners from "../../cache/context/Owners.ts"
 import type { MissReason } from "../../cache/stats/Reasons.ts"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
-import * as QueryLoads from "../../cache/tags/QueryLoads.ts"
 import * as Transaction from "../../cache/transactions/Transaction.ts"
 import * as Warnings from "../../cache/Warnings.ts"
 import * as ReadGroups from "../../core/backend/ReadGroups.ts"
-import { warnOnce } from "../../core/backend/WarningLog.ts"
-import { shown } from "../../core/model/shown.ts"
 import * as Eager from "../../core/runtime/Eager.ts"
-import * as Callers from "../../tables/observe/Callers.ts"
-import * as Waits from "../../tables/observe/Waits.ts"
-import * as Refusal from "../../tables/Refusal.ts"
 import type { Log } from "../log/Log.ts"
 import { type Entry, needsKeyLookup, tagsOfJoins } from "../memory/Memory.ts"
-import { admissionOf } from "./Admission.ts"
+import { admissionOf, hasClosedAccount, isAdmitted } from "./Admission.ts"
+import * as Bypass from "./Bypass.ts"
 import * as DeferredLookups from "./DeferredLookups.ts"
 import type { Definition } from "./Definition.ts"
+import * as InnerCalls from "./InnerCalls.ts"
+import * as KeyState from "./KeyState.ts"
 import { timingOf } from "./LoadTiming.ts"
-import * as Miss from "./Miss.ts"
 import { hasExpired } from "./Moments.ts"
-import { type Cache, Call } from "./QueryCall.ts"
+import { type AnyCall, type Cache, Call } from "./QueryCall.ts"
 import type { Load } from "./QueryLoad.ts"
 import * as SharedVersion from "./SharedVersion.ts"
 import * as Sharing from "./Sharing.ts"
@@ -55,11 +49,12 @@ export const read = <A, E, R>(
   effect: Effect.Effect<A, E, R>,
   fiber: Fiber.Fiber<unknown, unknown>
 ): Effect.Effect<A, E, R> => {
+  // The loads of the queries whose functions have made this call.
   const outer: Array<Load> = []
   const warnings: Array<Effect.Effect<void>> = []
   for (const load of EnclosingLoads.servedBy(fiber)) {
-    if (isOfQuery(load) && load.log === cache.log) outer.push(load)
-    else warnings.push(...refuseForeignLoad(load, query.name))
+    if (InnerCalls.isOfQuery(load) && load.log === cache.log) outer.push(load)
+    else warnings.push(...InnerCalls.refuseForeignLoad(load, query.name))
   }
   const namespace = Namespaces.ofReader(fiber)
   const { owner } = namespace
@@ -84,12 +79,12 @@ export const read = <A, E, R>(
   const call = new Call(cache, query, key, id, effect, fiber, outer)
   const traced = call.traced(
     cache.log === undefined
-      ? Miss.loadUncached(call, "off")
+      ? Bypass.loadUncached(call, "off")
       : isInTransaction(fiber)
-        ? Miss.loadUncached(call, "transaction")
+        ? Bypass.loadUncached(call, "transaction")
         : confirm(call, cache.log, bypass)
   )
-  const result = outer.length === 0 ? traced : asInnerRead(outer, observingPromise(fiber, traced))
+  const result = outer.length === 0 ? traced : InnerCalls.asKnownWait(call, traced)
   return warnings.length === 0 ? result : Effect.andThen(Effect.all(warnings), result)
 }
 
@@ -97,42 +92,26 @@ const isInTransaction = (fiber: Fiber.Fiber<unknown, unknown>): boolean =>
   Transaction.of(fiber.context) !== undefined || DriverTransactions.isInside(fiber, DriverTransactions.of(fiber))
 
 /**
- * Waits for a confirmation that is sent after the read has begun, unless the call is known to miss. A call that must
- * `bypass` memory waits too, because the queries inside its load rely on that confirmation.
+ * Answers the call once a confirmation that was sent after it began has been applied. A call that must `bypass` memory
+ * waits too, because the queries inside its load rely on that confirmation.
  */
-const confirm = <A, E, R>(
-  call: Call<A, E, R>,
-  { confirmations, follower }: Log,
-  bypass: MissReason | undefined
-): Effect.Effect<A, E, R> => {
-  const { cache, fiber, outer, query } = call
-  const first = outer[0]
-  // Inside an audit's rerun of a load, each query runs its function too.
-  if (first?.rerun !== undefined) {
-    first.rerun.isInconclusive ||= !query.isAudited
-    return Miss.loadUncached(call, "absent")
-  }
-  // Only a call in the load's own fiber shares the load's confirmation. Another fiber, such as that of a resolver's
-  // batch, may also work for later callers.
-  const ownLoad = first?.fiber === fiber && first.isRunning && outer.length === 1 ? first : undefined
-  // `since` is the sequence number at which the call counts as begun: a new one, or in a `together`, its group's.
+const confirm = <A, E, R>(call: Call<A, E, R>, log: Log, bypass: MissReason | undefined): Effect.Effect<A, E, R> => {
+  const { cache, fiber } = call
+  if (InnerCalls.joinRerun(call)) return Bypass.loadUncached(call, "absent")
+  // The reads of a group count as begun when the group began, so that one confirmation serves them all. The effect
+  // inside `PgCache.together` is such a group, and so is the fiber of a load.
+  const ownLoad = InnerCalls.loadOfFiber(call)
   const group = ownLoad === undefined ? ReadGroups.groupOf(fiber) : ownLoad.group
   call.since =
     ownLoad?.sinceOfInner(fiber) ?? (group === undefined ? ReadGroups.tick() : ReadGroups.sinceIn(group, fiber))
-  // The load's confirmation (`position`, with the number `asOf`) serves if it was sent after the call began. If the
-  // load has none, as in an outage, the call goes without one too.
-  if (ownLoad !== undefined && (call.since < ownLoad.asOf || ownLoad.position === undefined))
-    return answer(call, ownLoad.position !== undefined, bypass)
-  if (cache.auditor?.confirmationMayDeadlock() === true) return Miss.loadUncached(call, "transaction")
-  // `follower.position` is the last confirmation that was applied. A call that is certain to miss may save the wait.
-  const mustWait = bypass === undefined && call.since > (follower.position?.sequenceNumber ?? Infinity)
-  const reason = mustWait ? knownMissOf(call) : undefined
-  if (reason !== undefined) {
-    if (!isAdmitted(call)) return Miss.skip(call, reason)
-    call.skipsConfirmation = maySkipConfirmation(call, reason)
-    if (call.skipsConfirmation) return miss(call, reason)
-  }
-  const confirmed = confirmations.after(call.since)
+  // If that load has no confirmation, as in an outage, the call goes without one too.
+  if (ownLoad !== undefined && ownLoad.position === undefined) return answer(call, /* isConfirmed */ false, bypass)
+  if (ownLoad !== undefined && call.since < ownLoad.asOf) return answer(call, /* isConfirmed */ true, bypass)
+  if (cache.auditor?.confirmationMayDeadlock() === true) return Bypass.loadUncached(call, "transaction")
+  const lastApplied = log.follower.position?.sequenceNumber ?? Infinity
+  const early = bypass === undefined && call.since > lastApplied ? missWithoutWaiting(call) : undefined
+  if (early !== undefined) return early
+  const confirmed = log.confirmations.after(call.since)
   if (Eager.isSuccess(confirmed)) return answer(call, confirmed.value, bypass)
   return Effect.flatMap(confirmed, (isConfirmed) => {
     // Most waits make a group begin afresh, since they may include a write. The wait for a confirmation does not.
@@ -141,9 +120,32 @@ const confirm = <A, E, R>(
   })
 }
 
+/** Begins a miss at once, if the call will miss whatever a confirmation brings, and needs none for its load. */
+const missWithoutWaiting = <A, E, R>(call: Call<A, E, R>): Effect.Effect<A, E, R> | undefined => {
+  const entry = call.cache.memory.find(call.memoryKey)
+  const reason = entry === undefined ? "absent" : missReasonOf(call, entry)
+  if (reason === undefined) return undefined
+  if (!isAdmitted(call)) return Bypass.skip(call, reason)
+  call.skipsConfirmation = reason !== "invalidated" && maySkipConfirmation(call)
+  return call.skipsConfirmation ? miss(call, reason) : undefined
+}
+
+/**
+ * Whether a miss may load without a confirmation, since its own statements are new enough. Its entry then counts as of
+ * the last confirmation, so any record that is still to arrive for its rows ends it. That pays only if they are quiet.
+ */
+const maySkipConfirmation = (call: AnyCall): boolean =>
+  // The query's other misses are not being cached, so they have fetched no records, and many may be still to arrive.
+  !hasClosedAccount(call) &&
+  // A confirmation is needed to audit, to join another caller's load, and to ask a cache server for a shared result.
+  call.cache.auditor === undefined &&
+  !KeyState.isAwaited(call) &&
+  SharedVersion.of(call) === undefined &&
+  timingOf(call).maySkipConfirmation()
+
 const answer = <A, E, R>(call: Call<A, E, R>, isConfirmed: boolean, bypass: MissReason | undefined) => {
   call.isConfirmed = isConfirmed
-  return bypass === undefined ? find(call, miss) : Miss.loadUncached(call, bypass)
+  return bypass === undefined ? find(call, miss) : Bypass.loadUncached(call, bypass)
 }
 
 /**
@@ -159,13 +161,15 @@ const find = <A, E, R>(
   if (entry === undefined) return onMiss(call, call.isConfirmed ? "absent" : "outage")
   let reason = missReasonOf(call, entry)
   if (reason === undefined && DriverTransactions.open.size > 0 && mayHideWrite(call, entry))
-    return Miss.loadUncached(call, "transaction")
+    return Bypass.loadUncached(call, "transaction")
   if (reason === undefined && needsKeyLookup(entry)) {
     if (mayLookUpKeys)
-      return Effect.flatMap(DeferredLookups.narrowToJoinedRows(call, entry), () => find(call, onMiss, false))
+      return Effect.flatMap(DeferredLookups.narrowToJoinedRows(call, entry), () =>
+        find(call, onMiss, /* mayLookUpKeys */ false)
+      )
     reason = "invalidated"
   }
-  // How often the query's rows change is one input of `maySkipConfirmation`.
+  // The query's rows are not quiet, so its next misses will not skip their confirmations.
   if (reason === "invalidated") timingOf(call).onChange()
   if (reason !== undefined) return onMiss(call, reason)
   return Effect.flatMapEager(Values.copyForCaller(call, entry.content), (found) =>
@@ -174,88 +178,26 @@ const find = <A, E, R>(
 }
 
 /** Why an entry cannot answer a call, if it cannot. */
-const missReasonOf = <A, E, R>(call: Call<A, E, R>, { content, tags }: Entry): MissReason | undefined => {
+const missReasonOf = (call: AnyCall, { content, tags }: Entry): MissReason | undefined => {
   if (tags.changed !== undefined) return "invalidated"
   return hasExpired(content, call.clock) ? "expired" : undefined
 }
 
 /** Whether an entry may hide a write of an open transaction, which the caller may be in. */
-const mayHideWrite = <A, E, R>({ fiber }: Call<A, E, R>, { tags, deferred }: Entry): boolean =>
+const mayHideWrite = ({ fiber }: AnyCall, { tags, deferred }: Entry): boolean =>
   DriverTransactions.mayHideOwnWrites(fiber, () => [...tags.keys, ...tagsOfJoins(deferred?.joins ?? [])])
 
-/** Counts a hit, and passes the entry's tags on to the loads around the call. */
+/** Counts a hit. The outer loads now depend on the entry's rows too, so they inherit its tags, which name those. */
 const hit = <A, E, R>(call: Call<A, E, R>, entry: Entry, value: A): Effect.Effect<A, never, R> => {
   const { auditor } = call.cache
   const { content, tags, deferred } = entry
   for (const load of call.outer) load.inherit({ tags: tags.keys, joins: deferred?.joins }, content)
-  call.hit()
+  call.countHit()
   // An entry's first hit shows that its load was worthwhile, which keeps the query's misses admitted.
   if (content.loadCost?.isRead === false) admissionOf(call).onRead(content.loadCost)
   return auditor === undefined ? Effect.succeed(value) : Effect.as(auditor.onHit(call, entry), value)
 }
 
-// Misses
-
-/** Whether a miss is worth caching. If not, its invalid entry is removed, so that later calls know that they miss. */
-const isAdmitted = <A, E, R>(call: Call<A, E, R>): boolean => {
-  call.loadCost ??= admissionOf(call).admit(call, Sharing.isAwaited(call))
-  if (call.loadCost === undefined) call.cache.memory.remove(call.memoryKey)
-  return call.loadCost !== undefined
-}
-
-/** An outage bypasses admission: it says nothing of the query, and the entry that it hides may be valid. */
+/** Only a miss that is worth caching is admitted. An outage says nothing of that, and may hide a valid entry. */
 const miss = <A, E, R>(call: Call<A, E, R>, reason: MissReason) =>
-  reason === "outage" || isAdmitted(call) ? Sharing.share(call, reason, find) : Miss.skip(call, reason)
-
-/** Why a call will miss in memory whatever a confirmation brings, if that is so. */
-const knownMissOf = <A, E, R>(call: Call<A, E, R>): MissReason | undefined => {
-  const entry = call.cache.memory.find(call.memoryKey)
-  return entry === undefined ? "absent" : missReasonOf(call, entry)
-}
-
-/**
- * Whether a known miss may load without a confirmation, since its own statements are new enough. Its entry then counts
- * as of the last confirmation, so any record that is still to arrive for its tags ends it.
- *
- * The confirmation is needed to audit, to join another caller's load, and to ask a cache server for a shared result. It
- * is also needed if the query's misses are no longer admitted (its `account` is closed) and this one is a trial, since
- * the skipped misses have fetched no records.
- */
-const maySkipConfirmation = <A, E, R>(call: Call<A, E, R>, reason: MissReason): boolean =>
-  reason !== "invalidated" &&
-  call.loadCost?.account?.isOpen !== false &&
-  call.cache.auditor === undefined &&
-  !Sharing.isAwaited(call) &&
-  SharedVersion.of(call) === undefined &&
-  timingOf(call).maySkipConfirmation()
-
-// Calls inside a load
-
-/** Another copy of this package may have made the load, so its class does not tell. */
-const isOfQuery = (load: EnclosingLoads.Load): load is Load => QueryLoads.is(load)
-
-/**
- * A load is not stored if it waits for an unknown input, so this marks an inner query as a known one. If the read is
- * interrupted, the loads around it lack its tags, and are not stored after all.
- */
-const asInnerRead = <A, E, R>(outer: ReadonlyArray<Load>, read: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.onInterrupt(Waits.excused(read), () =>
-    Effect.sync(() => outer.forEach(({ recording }) => recording?.onUnseen("unseen/abandoned")))
-  )
-
-/** If a load has started this fiber by `runPromise`, its wait for that promise does not keep it from being stored. */
-const observingPromise = <A, E, R>(fiber: Fiber.Fiber<unknown, unknown>, read: Effect.Effect<A, E, R>) => {
-  const load = EnclosingLoads.ofAsyncContext(fiber)
-  if (load === undefined) return read
-  const begin = Effect.sync(() => Waits.startDriverWait(Callers.recordingsOf([load])))
-  return Effect.acquireUseRelease(begin, () => read, Effect.sync)
-}
-
-/** Keeps the load of a store or of another layer from being stored, since this log does not invalidate it. */
-const refuseForeignLoad = (load: EnclosingLoads.Load, name: string): ReadonlyArray<Effect.Effect<void>> => {
-  if (isOfQuery(load)) load.refuse(Refusal.make("other_layer", shown(name)))
-  if (QueryLoads.is(load) || !load.isRunning) return []
-  load.isUnguarded = true
-  const message = `GhostDB PgCache: a result of the store ${shown(load.holder.name)} is not cached, because it reads the query ${shown(name)}, whose log does not invalidate stores; read the query outside the store's load, or make that a PgCache.query too`
-  return [warnOnce(load.backend.context, message)]
-}
+  reason === "outage" || isAdmitted(call) ? Sharing.share(call, reason, find) : Bypass.skip(call, reason)

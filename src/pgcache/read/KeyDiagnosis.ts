@@ -16,13 +16,12 @@ import * as Refusal from "../../tables/Refusal.ts"
 import type { Account } from "../memory/Account.ts"
 import type { Content } from "../memory/Memory.ts"
 import * as Fingerprints from "./Fingerprints.ts"
-import type { Call } from "./QueryCall.ts"
+import type { AnyCall } from "./QueryCall.ts"
 import type { Load } from "./QueryLoad.ts"
 import * as Services from "./Services.ts"
 import * as StoreReads from "./StoreReads.ts"
 
-/** Tests change these limits. */
-export const limits = {
+const limits = {
   /** A comparison of new keys comes to a conclusion after each so many. */
   compared: 100,
   /**
@@ -63,7 +62,7 @@ const ofService = (query: object, name: string): Omit<Part, "text"> => {
   return { label, adviceToOmit, adviceToNarrow: adviceToOmit }
 }
 
-const partsOf = <A, E, R>({ context, args, query }: Call<A, E, R>): ReadonlyArray<Part> => [
+const partsOf = ({ context, args, query }: AnyCall): ReadonlyArray<Part> => [
   // With both the options `args` and `reads`, the user has chosen what is in the key, so no argument is blamed.
   ...(query.hasArgs && query.hasReads ? [] : query.argumentsOf(args)).map((arg, at) => ({
     label: `its argument ${at + 1}`,
@@ -90,7 +89,7 @@ interface Values extends Pick<Part, "adviceToOmit" | "adviceToNarrow"> {
   areTimes: boolean
 }
 
-/** The first load that has sent some statements, with the hash of the result that its first duplicate has had. */
+/** The first load that has sent some statements. Only its duplicates' results are hashed, and `result` is the first. */
 interface Original {
   readonly parts: ReadonlyArray<number>
   result: number | undefined
@@ -105,7 +104,7 @@ class Comparison {
   /** True if equal statements have led to different results, as when the function picks from their rows. */
   #resultsDiffer = false
 
-  addKey<A, E, R>(call: Call<A, E, R>): ReadonlyArray<Part> {
+  addKey(call: AnyCall): ReadonlyArray<Part> {
     const [parts, now] = [partsOf(call), call.clock.currentTimeMillisUnsafe()]
     this.size++
     for (const { adviceToNarrow, adviceToOmit, text, label } of parts) {
@@ -123,7 +122,7 @@ class Comparison {
     return parts
   }
 
-  addLoad<A, E, R>(call: Call<A, E, R>, { innerArguments, recording }: Load, { shared, text }: Content): void {
+  addLoad(call: AnyCall, { innerArguments, recording }: Load, { shared, text }: Content): void {
     const parts = this.addKey(call)
     // Two loads are duplicates if they send the same statements, and give the same arguments to other cached queries.
     const sent = [...(recording?.statements ?? []).map((one) => [one.text, one.parameters]), ...innerArguments]
@@ -163,6 +162,14 @@ class Comparison {
     return undefined
   }
 
+  /** Names all parts that were always new, if there are any, for a query that is known not to hit. */
+  get anyCause(): string | undefined {
+    const names = this.alwaysNew.map(([label]) => label)
+    if (names.length === 0) return undefined
+    const differ = `${names.join(" and ")} ${names.length > 1 ? "differ" : "differs"} from call to call`
+    return `${differ}; ${this.alwaysNew[0]?.[1].adviceToNarrow}, or call the function without PgCache.query`
+  }
+
   /** Whether a part has been both 0 and 1. */
   countsFromZero(label: string): boolean {
     return ["0", "1"].every((text) => this.values.get(label)?.hashes.has(Hash.string(text)))
@@ -172,13 +179,21 @@ class Comparison {
 const indexWarning = (query: string) =>
   `GhostDB PgCache: the query ${shown(query)} loads the same result under several keys, because its argument 2 seems to be the index that Effect.forEach or map passes; call it by a lambda, as in Effect.forEach(ids, (id) => query(id))`
 
+/**
+ * Runs one comparison at a time, in either of two phases. A hit since its start voids its conclusion.
+ *
+ * 1. While the account is open, `onLoaded` compares loads, and may close the account early.
+ * 2. Once it is closed, `onSkipped` counts the skipped calls. After `limits.skipped` in a row, it compares the next
+ *    ones by their keys alone, so that the warning can name the part.
+ */
 export class KeyDiagnosis {
   readonly #account: Account
   #loads = 0
-  #skipped = 0
+  #skippedInRow = 0
   #comparison: Comparison | undefined
-  /** How often the query had saved a load when the comparison, or the series of skipped calls, began. */
-  #savedLoads = 0
+  /** The query's hits when the comparison, or the series of skipped calls, began. */
+  #hitsAtStart = 0
+  /** The conclusion, as a reason not to cache, which statistics count and a warning explains. */
   #refusal: Refusal.Refusal | undefined
   #hasIndex = false
 
@@ -188,63 +203,66 @@ export class KeyDiagnosis {
   }
 
   /** The warning that is due after a load, if any. An array index closes no account, as its keys do repeat. */
-  warning<A, E, R>(call: Call<A, E, R>): Effect.Effect<void> | undefined {
+  warning(call: AnyCall): Effect.Effect<void> | undefined {
     if (this.#hasIndex) return warnOnce(call.cache.context, indexWarning(call.query.name))
     return this.#refusal && call.tally.warning(call.cache.context, call.query.name, this.#refusal)
   }
 
   /** Takes a miss of a key that has been seen before, which ends a series of skipped calls with new keys. */
   onRepeat(): void {
-    this.#skipped = 0
+    this.#skippedInRow = 0
   }
 
   /** Takes a result that was loaded for a new key. */
-  onLoaded<A, E, R>(call: Call<A, E, R>, load: Load, content: Content): void {
+  onLoaded(call: AnyCall, load: Load, content: Content): void {
     if (!this.#account.isOpen) return
     if (this.#comparison === undefined && this.#loads++ % limits.interval === 0) this.#begin(call)
     const comparison = this.#comparison
     if (comparison === undefined) return
     comparison.addLoad(call, load, content)
+    // A function that declares a second parameter is taken to want that argument.
     const mayBeIndex = !this.#hasIndex && call.query.arity < 2 && comparison.countsFromZero(secondArgument)
     this.#hasIndex ||= mayBeIndex && comparison.makesNoDifference(secondArgument)
     if (comparison.size % limits.compared !== 0) return
-    const goesOn = mayBeIndex || this.#savedLoads === this.#savedLoadsOf(call)
+    const goesOn = mayBeIndex || !this.#hasHadHit(call)
     if (!goesOn || comparison.size >= limits.mostCompared) this.#comparison = undefined
     if (!this.#hasIndex) this.#conclude(call, comparison.cause)
   }
 
   /** Takes a skipped call, and says what keeps the keys from repeating, if that is known. */
-  onSkipped<A, E, R>(call: Call<A, E, R>): Refusal.Refusal | undefined {
-    if (this.#savedLoads !== this.#savedLoadsOf(call)) {
-      this.#savedLoads = this.#savedLoadsOf(call)
+  onSkipped(call: AnyCall): Refusal.Refusal | undefined {
+    if (this.#hasHadHit(call)) {
+      this.#hitsAtStart = this.#hitsOf(call)
       this.#refusal = undefined
-      this.#skipped = 0
+      this.#skippedInRow = 0
     }
-    if (this.#refusal !== undefined || ++this.#skipped < limits.skipped) return this.#refusal
-    if (this.#skipped === limits.skipped) this.#begin(call)
+    if (this.#refusal !== undefined || ++this.#skippedInRow < limits.skipped) return this.#refusal
+    if (this.#skippedInRow === limits.skipped) this.#begin(call)
     const comparison = this.#comparison
     comparison?.addKey(call)
     if (comparison?.size !== limits.compared) return undefined
-    const names = comparison.alwaysNew.map(([label]) => label)
-    const differ = `${names.join(" and ")} ${names.length > 1 ? "differ" : "differs"} from call to call`
-    const cause = `${differ}; ${comparison.alwaysNew[0]?.[1].adviceToNarrow}, or call the function without PgCache.query`
-    this.#conclude(call, comparison.cause ?? (names.length > 0 ? cause : undefined))
+    this.#conclude(call, comparison.cause ?? comparison.anyCause)
     this.#comparison = undefined
     return this.#refusal
   }
 
-  #savedLoadsOf<A, E, R>(call: Call<A, E, R>): number {
+  #hasHadHit(call: AnyCall): boolean {
+    return this.#hitsAtStart !== this.#hitsOf(call)
+  }
+
+  /** The query's statistics (`tally`) count its hits, and the account also the loads that a caller has shared. */
+  #hitsOf(call: AnyCall): number {
     return call.tally.hits + this.#account.hits
   }
 
-  #begin<A, E, R>(call: Call<A, E, R>): void {
+  #begin(call: AnyCall): void {
     this.#comparison = new Comparison()
-    this.#savedLoads = this.#savedLoadsOf(call)
+    this.#hitsAtStart = this.#hitsOf(call)
     this.#refusal = undefined
   }
 
-  #conclude<A, E, R>(call: Call<A, E, R>, cause: string | undefined): void {
-    if (cause === undefined || this.#savedLoads !== this.#savedLoadsOf(call)) return
+  #conclude(call: AnyCall, cause: string | undefined): void {
+    if (cause === undefined || this.#hasHadHit(call)) return
     this.#refusal = Refusal.make("unrepeated", cause)
     this.#account.close()
     this.#comparison = undefined

@@ -11,7 +11,7 @@
  */
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
-import type { Call } from "./QueryCall.ts"
+import type { AnyCall } from "./QueryCall.ts"
 import type { Flight } from "./QueryFlight.ts"
 
 /** The times are milliseconds. Tests change these limits. */
@@ -44,7 +44,7 @@ export class LoadTiming {
    * counts those drops. This is the count at which this query last stored a result. After a further drop, the query
    * takes no entry that other processes have shared, until it has loaded and stored a result of its own again.
    */
-  storedAfter = 0
+  dropsAtLastStore = 0
 
   onStart(isConfirmed: boolean, now: number): void {
     if (!isConfirmed) return
@@ -87,5 +87,5 @@ export class LoadTiming {
 
 const byQuery = ClientContext.slot(() => new WeakMap<object, LoadTiming>())
 
-export const timingOf = <A, E, R>({ cache, query }: Call<A, E, R>): LoadTiming =>
+export const timingOf = ({ cache, query }: AnyCall): LoadTiming =>
   byQuery(cache.context).getOrInsertComputed(query.id, () => new LoadTiming())

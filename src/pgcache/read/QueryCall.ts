@@ -3,9 +3,11 @@
  * the call. A hit needs a **confirmation**, a query for new changes that was sent after the call began. Both take
  * sequence numbers from one counter. A miss runs a **load**, the user's function.
  */
+import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import type { MissReason, NotStoredReason } from "../../cache/stats/Reasons.ts"
 import * as StoreStats from "../../cache/stats/StoreStats.ts"
@@ -25,7 +27,7 @@ import type { SharedKeys } from "./SharedKeys.ts"
 import type { Sources } from "./Sources.ts"
 import * as Tally from "./Tally.ts"
 
-/** What an audit does with a call. `audit/Audit.ts` provides it. */
+/** The option `audit`, for tests. It checks what each load has read, and compares each hit with fresh loads. */
 export interface Auditor {
   /** Whether a confirmation might wait for a connection that a transaction around the caller holds unnoticed. */
   readonly confirmationMayDeadlock: () => boolean
@@ -73,6 +75,14 @@ const spanOfHit = Effect.useSpan(
   { attributes: { ...spanOptions.attributes, [outcomeAttribute]: "hit" } },
   () => Effect.void
 )
+
+/** The `memoryKeyPrefix` that the first definition of a name would have, if it were not left empty. */
+const prefixOfFirstDefinition = "%#1:"
+
+/** A call of any query, for code that handles neither its effect nor its value. */
+export interface AnyCall extends Omit<Call<unknown, unknown, unknown>, "query" | "effect" | "traced"> {
+  readonly query: Omit<Definition<unknown, unknown>, "entries" | "project">
+}
 
 export class Call<A, E, R> {
   readonly cache: Cache
@@ -142,11 +152,10 @@ export class Call<A, E, R> {
   /** Recomputes its key in memory from the services as they are now. */
   refreshKey(): void {
     const { memoryKeyPrefix, sameName, services } = this.query
-    // `memoryKeyPrefix` tells apart queries with the same name, and is empty for the first. While that is the only one,
-    // its entries may come from the servers. Once there is a second, those entries may be the second's results, so the
-    // first gets a prefix too, and no longer finds them.
-    const own =
-      memoryKeyPrefix === "" && this.cache.servers !== undefined && sameName.count > 1 ? "%#1:" : memoryKeyPrefix
+    // A second definition of the name makes entries from the servers ambiguous: they may be the results of either. So
+    // the first definition, which has had no prefix, gets one then, and no longer finds the entries it has fetched.
+    const isAmbiguous = memoryKeyPrefix === "" && this.cache.servers !== undefined && sameName.count > 1
+    const own = isAmbiguous ? prefixOfFirstDefinition : memoryKeyPrefix
     this.#memoryKey = services.prefixOf(this.context) + own + this.key
     this.#serviceCount = services.known.length
   }
@@ -161,49 +170,58 @@ export class Call<A, E, R> {
     }
   }
 
-  /** Whether its load relies on the last confirmation, so that its result can be stored. */
+  /**
+   * Whether its result can be checked against the changes after some confirmation, and so can be stored. A call that
+   * has skipped its own confirmation relies on an earlier one. Only in an outage does a miss rely on none.
+   */
   get reliesOnConfirmation(): boolean {
     return this.isConfirmed || this.skipsConfirmation
   }
 
-  /** Whether an audit has made this call. Such a call is not the program's, and so is not counted. */
+  /** Whether the call is part of an audit's fresh load. It is not the program's then, and so is not counted. */
   get isOfAudit(): boolean {
     return this.outer[0]?.rerun !== undefined
   }
 
-  /**
-   * Whether the call's Effect services are still open. Inside a load, they are borrowed from that load's first caller,
-   * who may have left. They stay open while some waiting caller, the load's owner, has them too.
-   */
+  /** Whether the call's services are still open. Inside a shared load, they may be those of a caller who has left. */
   hasOwner(): boolean {
     return this.outer.every((load) => load.hasOwner())
   }
 
-  hit(): void {
+  countHit(): void {
     this.#countLookup("Hit")
   }
 
   /** Counts a call that has run a load, or has `"Shared"` another caller's. */
-  missed(reason: MissReason, outcome: "Miss" | "Shared" = "Miss"): void {
+  countMiss(reason: MissReason, outcome: "Miss" | "Shared" = "Miss"): void {
     if (this.isOfAudit) return
     this.#missReason = reason
     this.#recorder.reads.missReasons.add(reason)
     this.#countLookup(outcome)
   }
 
-  loaded(millis: number, hasFailed: boolean): void {
-    if (!this.isOfAudit) this.#recorder.loaded(1, millis, hasFailed)
+  countLoad(exit: Exit.Exit<unknown, unknown>, millis: number): void {
+    const isInterrupted = Exit.isFailure(exit) && Cause.hasInterrupts(exit.cause)
+    if (!isInterrupted && !this.isOfAudit) this.#recorder.loaded(1, millis, Exit.isFailure(exit))
+    if (Exit.isFailure(exit)) this.countNotStored(isInterrupted ? "interrupted" : "failed")
   }
 
   /**
    * Counts a result that was not stored. A `refusal` says what made the load unfit for caching, such as a write. The
    * metrics have one `reason` for all refusals, which only the layer's `stats` tell apart.
    */
-  notStored(reason: NotStoredReason, refusal?: Pick<Refusal, "reason">): void {
+  countNotStored(reason: NotStoredReason, refusal?: Pick<Refusal, "reason">): void {
     if (this.isOfAudit) return
     this.tally.onNotStored(refusal?.reason ?? reason)
     this.#notStored = reason
     this.#recorder.reads.notStored.add(reason)
+  }
+
+  /** Counts a result as not stored, and gives its value, after a warning of the refusal if one is due. */
+  answerUnstored<V>(value: V, reason: NotStoredReason, refusal: Refusal | undefined): Effect.Effect<V> {
+    this.countNotStored(reason, refusal)
+    const warning = refusal && this.tally.warning(this.cache.context, this.query.name, refusal)
+    return warning === undefined ? Effect.succeed(value) : Effect.as(warning, value)
   }
 
   /** Gives the read the span of a store's read, if there is a tracer. */

@@ -19,7 +19,7 @@ import type { LoadCost } from "../memory/Account.ts"
 import { type Content, type Join, tagsOfJoins } from "../memory/Memory.ts"
 import type { CallerResources } from "./CallerResources.ts"
 import { hasExpired } from "./Moments.ts"
-import type { Call } from "./QueryCall.ts"
+import type { AnyCall } from "./QueryCall.ts"
 import type { Load } from "./QueryLoad.ts"
 
 export type Tags = ReadonlyArray<string>
@@ -38,8 +38,17 @@ export interface Outcome {
   readonly result: Content | { readonly failure: Cause.Cause<unknown> }
 }
 
+export const outcomeOf = ({ memoryKey }: AnyCall, load: Load, result: Outcome["result"]): Outcome => ({
+  asOf: load.asOf,
+  memoryKey,
+  tags: [...load.tags],
+  joins: load.joins,
+  isUnguarded: load.isUnguarded || load.lacksOwnTags,
+  result
+})
+
 /** Whether a result stays right for as long as its tags are unchanged. */
-export const isLasting = <A, E, R>({ clock }: Call<A, E, R>, { isUnguarded, result }: Outcome): boolean =>
+export const isLasting = ({ clock }: AnyCall, { isUnguarded, result }: Outcome): boolean =>
   !isUnguarded && !("failure" in result) && !hasExpired(result, clock)
 
 /** The tags of all tables that an outcome has read, or none if those are not all known. */
@@ -72,7 +81,12 @@ export class Flight implements Frames.Framed {
   answer: ((value: unknown) => void) | undefined
   hasAnswered = false
   /** Is called when its load reads a further service, so that `hasOwner` can be checked again. */
-  onRead: (() => void) | undefined
+  onNewService: (() => void) | undefined
+  /** Whether its first caller has left, and whether the flight was then interrupted for lack of an owner. */
+  hasLeaderLeft = false
+  isAbandoned = false
+  /** Guards the search for an owner against recursion. */
+  isSeekingOwner = false
 
   constructor(
     reliesOnConfirmation: boolean,
@@ -101,7 +115,7 @@ export class Flight implements Frames.Framed {
    * 4. Another cached query begins a load that relies on this confirmation, makes the call, and gets the old row.
    * 5. That query stores the old row, and no later confirmation reports the write again.
    */
-  join<A, E, R>(call: Call<A, E, R>, expected: Tags | undefined): Tags | undefined {
+  join(call: AnyCall, expected: Tags | undefined): Tags | undefined {
     const { load } = this
     if (call.isConfirmed && !this.reliesOnConfirmation) return undefined
     if (load === undefined || load.asOf > call.since) return []
@@ -114,7 +128,7 @@ export class Flight implements Frames.Framed {
    * Whether its outcome is as new as a call must see. A change that has come since the call's {@link join} does not
    * matter, because the call had begun by then.
    */
-  serves<A, E, R>(call: Call<A, E, R>, unchangedAtJoin: Tags): boolean {
+  serves(call: AnyCall, unchangedAtJoin: Tags): boolean {
     const { outcome } = this
     if (outcome === undefined) return false
     if (outcome.asOf > call.since) return true

@@ -1,12 +1,18 @@
 /**
- * A **load**: one run of a cached query's function. It collects what its result depends on: the tags of the rows that
- * it reads, those of the queries inside it, and the time at which it expires. It also holds the reason, if any, not to
- * store or share it.
+ * A **load** is one run of a cached query's function. This class collects what its result depends on: the **tags** that
+ * name the rows which it has read, and the time at which it expires. The loads **around** it, those of the queries that
+ * have called it, inherit both. The files that run and check a load set its public fields.
  *
- * The loads **around** it are those of the queries that have called it. Triggers write each change into a **log** table
- * in PostgreSQL, and a **confirmation** is a query that reads the new changes from there. Confirmations and reads take
- * **sequence numbers** from one counter, and a read may use a cached result only after a confirmation with a higher
- * number. A load is **observed** if the SQL statements that it sends are recorded, to derive its tags from them.
+ * Two flags keep a result from being stored:
+ *
+ * | set by                      | `isUnguarded` | `isPrivate` | waiting callers | the loads around it |
+ * | --------------------------- | ------------- | ----------- | --------------- | ------------------- |
+ * | a table that lacks triggers | yes           | no          | may share it    | are not stored      |
+ * | {@link Load.keepPrivate}    | no            | yes         | load their own  | may be stored       |
+ * | {@link Load.refuse}         | yes           | yes         | load their own  | are refused too     |
+ *
+ * A **confirmation** is a query for the new changes in PostgreSQL's log table. Confirmations and calls take sequence
+ * numbers from one counter, and a call may use a cached result only after a confirmation with a higher number.
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -41,9 +47,29 @@ const noColumns: ReadonlySet<string> = new Set()
 const always = () => true
 
 export class Load implements QueryLoads.QueryLoad {
+  readonly _tag = "QueryLoad"
   readonly log: Log | undefined
   readonly rerun: Rerun | undefined
-  readonly _tag = "QueryLoad"
+  // A `GhostDB.store` that is read inside this load expects these two members, which its own loads have.
+  readonly holder: Holder
+  hasDeclared = false
+
+  // The run
+  isRunning = false
+  fiber: Fiber.Fiber<unknown, unknown> | undefined
+  /** The load runs with its callers' services. This is false once those callers have left, and may have closed them. */
+  hasOwner: () => boolean = always
+  /** The statements that it has sent, unless nobody needs its rows. */
+  recording: Recording | undefined
+  /** Records which of its caller's services it reads, since their values become part of the cache key. */
+  spy: Spy | undefined
+  onNewService: (() => void) | undefined
+  /** Gives the copy of its result. Copying begins inside the load, so that the result's getters are observed. */
+  copy: Effect.Effect<unknown, unknown, unknown> | undefined
+  /** How many milliseconds it has taken, once it has ended. */
+  millis = 0
+
+  // How new it is
   /** The confirmation on which it relies. Without one, as in an outage, its value is not stored. */
   readonly position: Position | undefined
   /**
@@ -51,67 +77,43 @@ export class Load implements QueryLoads.QueryLoad {
    * late, since the load may use cached results of inner queries that are only as new as the confirmation.
    */
   readonly asOf: number
-  /**
-   * A call that is sure to miss may load without waiting for a confirmation. This is then the call's sequence number,
-   * so that the queries inside the load still wait for a later confirmation.
-   */
+  /** The sequence number of its call, if that was sure to miss, and so has not waited for a confirmation. */
   unconfirmedSince: number | undefined
-  /** The load runs with its callers' services. This is false once those callers have left, and may have closed them. */
-  hasOwner: () => boolean = always
+  /** Gives inner queries their sequence number, which it renews whenever the fiber has waited, and may have written. */
+  group: ReadGroups.Group | undefined
+  #firstSinceOfGroup = 0
+
+  // What it has read
   readonly tags = new Set<string>()
   /** The joins of its statements. `tags` lacks the joined rows, since only a further query can tell which they are. */
   joins: ReadonlyArray<Join> = []
   /** The quoted names of the tables that it has named itself. */
   readonly tables = new Set<string>()
-  /** True if it has used something whose changes the log would not tell. Its value is then not stored. */
-  isUnguarded = false
-  /** True if it has itself read a table whose triggers do not work. */
-  lacksTriggers = false
-  /** Why its result is neither stored nor shared, if that is so and has a reason of its own. */
-  refusal: Refusal.Refusal | undefined
-  /**
-   * True if no tags were derived from its statements, as when it has failed. The statements are passed to the loads
-   * around it instead.
-   */
-  isPartial = false
-  /** Whether its value changes with time, and so ends the values that are made of it. */
-  isTimed = false
-  /** The earliest expiry among the values that it has used, in milliseconds since 1970. */
-  expiresAt = Infinity
-  /** When it began, if it is observed. */
-  began: Moment | undefined
-  /**
-   * The first timestamp in its rows that had not passed when it began. The function may have compared that timestamp
-   * with the clock, as for an offer's end, so the result expires then.
-   */
-  nextTime: Moment | undefined
-  /** The latest timestamp in its rows that had just passed. For a load around it, that may still have been ahead. */
-  lastTime: number | undefined
-  /** The arguments of the queries that it has called. They help to find duplicate loads, and times from the clock. */
-  readonly innerArguments: Array<unknown> = []
-  readonly #hasTtl: boolean
-  /** The statements that it has sent, if it is observed. */
-  recording: Recording | undefined
-  /** Records which of its caller's services it reads, since their values become part of the cache key. */
-  spy: Spy | undefined
-  /** Gives the copy of its result. Copying begins inside the load, so that the result's getters are observed. */
-  copy: Effect.Effect<unknown, unknown, unknown> | undefined
-  /** Is told when it reads a further service. */
-  onRead: (() => void) | undefined
-  /** How many milliseconds it has taken, once it has ended. */
-  millis = 0
-  /** True if it has used another query. */
+  /** True if `tags` lacks the rows of its statements, as when it has failed. The loads around it get the statements. */
+  lacksOwnTags = false
+  /** Whether it has called another query, and the arguments, which help to find duplicate loads and clock reads. */
   hasInner = false
-  fiber: Fiber.Fiber<unknown, unknown> | undefined
-  /** Notices when the load's fiber waits, and so may have written. Until then, inner queries share a confirmation. */
-  group: ReadGroups.Group | undefined
-  #beganAt = 0
-  isRunning = false
+  readonly innerArguments: Array<unknown> = []
+
+  // Why it is not stored
+  /** True if it has used something whose changes the log would not tell. */
+  isUnguarded = false
   /** True if only its own caller may have its result. */
   isPrivate = false
-  // A `GhostDB.store` that is read inside this load expects these two members, which its own loads have.
-  hasDeclared = false
-  readonly holder: Holder
+  /** These two name the cause, for statistics and warnings. */
+  refusal: Refusal.Refusal | undefined
+  lacksTriggers = false
+
+  // When it expires
+  readonly #hasTtl: boolean
+  startTime: Moment | undefined
+  /** The earliest expiry among the values that it has used, in milliseconds since 1970. */
+  expiresAt = Infinity
+  /** Whether its value changes with time, and so ends the values that are made of it. */
+  isTimed = false
+  /** The timestamps in its rows that are closest after and before `startTime`. {@link Content} says what they do. */
+  nextTime: Moment | undefined
+  lastTime: number | undefined
 
   constructor(
     log: Log | undefined,
@@ -131,17 +133,18 @@ export class Load implements QueryLoads.QueryLoad {
   begin(fiber: Fiber.Fiber<unknown, unknown>, declared: ReadonlyArray<Rows>): void {
     this.fiber = fiber
     this.group = new ReadGroups.Group(fiber)
-    this.#beganAt = this.group.since
+    this.#firstSinceOfGroup = this.group.since
     for (const rows of declared) this.follow(rows)
   }
 
   /**
-   * The sequence number for an inner query in the load's own fiber. Until the load has waited, the query counts as
-   * begun with the load's call, just before the confirmation `asOf`, and so needs no confirmation of its own.
+   * The sequence number at which an inner query in the load's own fiber counts as begun. Suppose that the load relies
+   * on confirmation 10. Until its fiber has waited, this gives 9, so that confirmation 10 serves the inner query too.
+   * If the load's call, say 12, has skipped its confirmation, it gives 12, and after any wait a new number.
    */
   sinceOfInner(fiber: Fiber.Fiber<unknown, unknown>): number {
     const since = this.group === undefined ? ReadGroups.tick() : ReadGroups.sinceIn(this.group, fiber)
-    return since === this.#beganAt ? (this.unconfirmedSince ?? this.asOf - 1) : since
+    return since === this.#firstSinceOfGroup ? (this.unconfirmedSince ?? this.asOf - 1) : since
   }
 
   end(): void {
@@ -180,16 +183,16 @@ export class Load implements QueryLoads.QueryLoad {
   inherit({ isUnguarded = false, joins = [], tags }: Inherited, content?: Content): void {
     if (!this.isRunning) return
     if (joins.length > 0) this.joins = [...new Set([...this.joins, ...joins])]
-    if (content !== undefined) this.endWith(content)
+    if (content !== undefined) this.inheritExpiry(content)
     this.hasInner = true
     for (const tag of tags) this.tags.add(tag)
     this.isUnguarded ||= isUnguarded
   }
 
   /** Inherits the expiry of an inner value. With its own `ttl`, it does so only if that value changes with time. */
-  endWith({ expiresAt, isTimed = false, lastTime, nextTime }: Content): void {
+  inheritExpiry({ expiresAt, isTimed = false, lastTime, nextTime }: Content): void {
     if (!this.isRunning) return
-    this.endAt(nextTime)
+    this.expireAt(nextTime)
     if (lastTime !== undefined) this.onTimes([lastTime])
     this.isTimed ||= isTimed
     if (isTimed || !this.#hasTtl) this.expiresAt = Math.min(this.expiresAt, expiresAt)
@@ -197,13 +200,13 @@ export class Load implements QueryLoads.QueryLoad {
 
   /** Takes the timestamps in rows that it has used, the first future one of which expires its value. */
   onTimes(times: ReadonlyArray<number>): void {
-    if (!this.isRunning || this.began === undefined) return
-    this.endAt(Moments.next(times, this.began))
-    for (const time of times) if (time < this.began.real && time > (this.lastTime ?? 0)) this.lastTime = time
+    if (!this.isRunning || this.startTime === undefined) return
+    this.expireAt(Moments.next(times, this.startTime))
+    for (const time of times) if (time < this.startTime.real && time > (this.lastTime ?? 0)) this.lastTime = time
   }
 
   /** Ends its value at a time that it may have compared with the clock, whatever its `ttl`. */
-  endAt(time: Moment | undefined): void {
+  expireAt(time: Moment | undefined): void {
     if (!this.isRunning || time === undefined) return
     this.nextTime = Moments.earlier(this.nextTime, time)
     this.expiresAt = Math.min(this.expiresAt, time.ofClock)
@@ -217,15 +220,14 @@ export class Load implements QueryLoads.QueryLoad {
   /** Keeps its value from being stored or shared, and so all values that are made of it. */
   refuse(refusal: Refusal.Refusal): void {
     if (!this.isRunning || this.log === undefined) return
-    // This reason replaces one from `keepPrivate`. An outer query with the option `ttl` or `reads` might be cached
-    // despite that one, but not despite this.
+    // The first call's reason is reported, in place of one from `keepPrivate`, which an outer query might excuse.
     if (!this.isUnguarded || this.refusal === undefined) this.refusal = refusal
     this.isUnguarded = true
     this.isPrivate = true
   }
 
   /** Keeps its own value from being stored or shared. */
-  keepPrivate(refusal: Refusal.Refusal | undefined): void {
+  keepPrivate(refusal?: Refusal.Refusal): void {
     this.isPrivate = true
     this.refusal ??= refusal
   }

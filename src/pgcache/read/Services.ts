@@ -2,10 +2,10 @@
  * The services that are part of a cached query's keys. A result may depend on a service such as the current user, so
  * the keys include every service that any **load** (a run of the query's function) has read from its caller's context.
  * A service appears in a key as its **fingerprint**, a text that stands for its value.
+ * An `AsyncLocalStorage` that a load has read counts as a service too, and this file names each such **storage**.
  *
- * The first value of each service is the **usual** one, and adds nothing to a key. So a service that all callers have
- * in common, such as an SQL client, costs a hit one look-up, and learning of a service leaves the earlier entries
- * valid.
+ * The first value of each service is the **usual** one, and adds nothing to a key. So a service that all callers share,
+ * such as an SQL client, costs a hit one look-up, and learning of a service leaves the earlier entries valid.
  */
 import * as Context from "effect/Context"
 import * as Statement from "effect/sql/Statement"
@@ -17,9 +17,7 @@ import * as EffectSql from "../../tables/observe/EffectSql.ts"
 import * as Fingerprints from "./Fingerprints.ts"
 import * as TracerData from "./TracerData.ts"
 
-/**
- * The name that stands for all services. It is used if single reads cannot be seen, as when a load copies its context.
- */
+/** The name for all services. It is used if single reads cannot be seen, as when a load copies its context. */
 export const wholeContext = "*"
 
 /** The keys by which Effect and this package log, trace, schedule and keep time. No result depends on them. */
@@ -36,14 +34,15 @@ export const isPlumbing = (name: string): boolean => plumbing.test(name)
 /** Makes a `Context.Key` from a service's name, which is all that a look-up in a context uses. */
 export const keyOf = (key: string) => ({ key }) as Context.Key<never, unknown>
 
-/** An `AsyncLocalStorage` that a load has read counts as a service, under a name that only this process knows. */
+/** Storages are numbered as they are first read, so their names mean nothing to another process. */
 const [storages, storageNames] = [new Map<string, Storage>(), new Map<Storage, string>()]
 
-/** The exception is the storage of OpenTelemetry, which is the same in each process. Shared entries hold its name. */
+/** OpenTelemetry's storage has this fixed name, so that results which depend on it can go to other processes. */
 export const ofOpenTelemetry = "OpenTelemetry's context"
 
 export const nameOfStorage = (storage: Storage): string =>
   storageNames.getOrInsertComputed(storage, () => {
+    // Unlike `read` below, `peek` is not reported to the running load.
     const isOfTracing = !storages.has(ofOpenTelemetry) && TracerData.isContext(AsyncStorage.peek(storage))
     const name = isOfTracing ? ofOpenTelemetry : `AsyncLocalStorage ${storages.size + 1}`
     storages.set(name, storage)
@@ -62,7 +61,10 @@ export const describe = (name: string, location: string | undefined): string => 
 
 export const allStorages = (): IteratorObject<Storage> => storages.values()
 
-/** A caller's service. An `AsyncLocalStorage` is read from the running code, which must be that caller's. */
+/**
+ * A caller's service. A storage is read from the running code, which must be that caller's. If the caller is another
+ * query's load, its context and `AsyncStorage.read` report this look-up, so the service joins that query's keys too.
+ */
 export const valueOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): unknown => {
   const value = Context.getOrUndefined(context, key)
   if (value === undefined) {
@@ -74,10 +76,7 @@ export const valueOf = (context: Context.Context<never>, key: Context.Key<never,
   return key.key === Statement.CurrentTransformer.key ? EffectSql.userTransformerOf(value) : value
 }
 
-/**
- * The text that stands for a caller's service in a key. If that caller is another query's load, this counts as a read
- * of the service.
- */
+/** The text that stands for a caller's service in a key. It reads the service by {@link valueOf}. */
 export const fingerprintOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): string => {
   const value = valueOf(context, key)
   if (key.key !== wholeContext) return Fingerprints.ofService(value)

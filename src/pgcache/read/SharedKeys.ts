@@ -6,6 +6,8 @@
  *
  * Any other service, such as one with methods, is **opaque**. It must be the layer's own, or have been built together
  * with the layer, since one that a request provides could be any user's. Otherwise the result stays in the process.
+ *
+ * A process learns which services a query reads by watching it run, or from another process's entry.
  */
 import * as Context from "effect/Context"
 import * as Layer from "effect/Layer"
@@ -71,6 +73,21 @@ const isDataClass = (value: WeakKey): value is () => void =>
   typeof value === "function" &&
   (Schema.isSchema(value) || ValueKinds.isOfDataClass(Object.create(value.prototype ?? {})))
 
+/** Whether a name means the same in all processes. Besides a service, it may name an `AsyncLocalStorage`. */
+const isComparable = (name: string): boolean => {
+  const isKnownStorage = Services.storageOf(name) !== undefined
+  // Only this storage has a fixed name. If another process's entry names it, this one may not have found it yet.
+  if (name === Services.ofOpenTelemetry) return isKnownStorage
+  return !isKnownStorage && name !== Services.wholeContext
+}
+
+/** An opaque service still counts by its own data members, since two processes may build it for two tenants. */
+const ofOpaque = (part: WeakKey, service: unknown): string =>
+  Fingerprints.of(part === service ? Object.entries(part) : [], () => "")
+
+/** The name of a service that no other process could compare, for which a result is not shared. */
+export type Incomparable = string
+
 export class SharedKeys {
   /** The context in which the layer was built. */
   readonly #own: Context.Context<never>
@@ -81,18 +98,11 @@ export class SharedKeys {
     this.#own = own
   }
 
-  /**
-   * The key for a caller's values of the services with these `names`. If no other process could compare one of them, it
-   * gives that service's name instead, and the result is not shared.
-   */
-  of(names: ReadonlyArray<string>, context: Context.Context<never>): SharedKey | string {
+  /** The key for a caller's values of the services with these `names`. */
+  of(names: ReadonlyArray<string>, context: Context.Context<never>): SharedKey | Incomparable {
     const [data, all]: [Array<string>, Array<string>] = [[], []]
     for (const name of [...names].sort()) {
-      // A name may also stand for the whole context, or for an `AsyncLocalStorage` that the query reads. Of those, only
-      // OpenTelemetry's storage has the same name in all processes. If that name comes from another process's entry,
-      // this process may not have found the storage yet (`!isStorage`), and then cannot read the caller's value.
-      const isStorage = Services.storageOf(name) !== undefined
-      if (name === Services.wholeContext || (name === Services.ofOpenTelemetry ? !isStorage : isStorage)) return name
+      if (!isComparable(name)) return name
       const value = Services.valueOf(context, Services.keyOf(name))
       if (value === undefined) continue
       let [hasClient, isOpaque] = [false, false]
@@ -102,8 +112,7 @@ export class SharedKeys {
         const client = ofClient(part)
         hasClient ||= client !== undefined
         isOpaque ||= client === undefined
-        // An opaque service still counts by its own data members, since two processes may build it for two tenants.
-        return client ?? Fingerprints.of(part === value ? Object.entries(part) : [], () => "")
+        return client ?? ofOpaque(part, value)
       }
       const text = JSON.stringify([name, Fingerprints.of(value, identify)])
       if (isOpaque && !this.#isCommon(name, Object(value))) return name

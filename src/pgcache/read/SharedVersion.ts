@@ -9,10 +9,10 @@ import * as ClientContext from "../../core/backend/ClientContext.ts"
 import { warnOnce } from "../../core/backend/WarningLog.ts"
 import { shown } from "../../core/model/shown.ts"
 import { Lru } from "../../core/runtime/Lru.ts"
-import type { Call } from "./QueryCall.ts"
+import type { AnyCall } from "./QueryCall.ts"
 
 /** The version of a query's entries on the servers. It is undefined if its results stay in this process. */
-export const of = <A, E, R>({ cache, query }: Call<A, E, R>): string | undefined => {
+export const of = ({ cache, query }: AnyCall): string | undefined => {
   if (cache.servers === undefined || query.isLocal || query.sameName.count > 1) return undefined
   return query.version ?? (cache.release === undefined ? undefined : `release ${cache.release}`)
 }
@@ -27,7 +27,7 @@ const redefined = (name: string) =>
   `GhostDB PgCache: the query ${shown(name)} is defined more than once, and its definitions share no results, so one that is made for each request never hits; define it once, with all that it depends on as arguments, or give each definition its own name`
 
 /** Called before a load. Warns once if the query shares no results, for lack of a version or by a duplicate name. */
-export const warning = <A, E, R>({ cache, query }: Call<A, E, R>): Effect.Effect<void> | undefined => {
+export const warning = ({ cache, query }: AnyCall): Effect.Effect<void> | undefined => {
   const { context, release, servers } = cache
   const wouldShare = servers !== undefined && !query.isLocal
   if (wouldShare && (query.version ?? release) === undefined && query.sameName.count === 1)
