@@ -20,19 +20,19 @@ interface Tag {
   readonly plain: string
   /** It is empty for a tag without a condition, which any change of its rows ends. */
   readonly condition: string
-  readers: Reader | Set<Reader>
+  readers: EntryTags | Set<EntryTags>
 }
 
 /** Sizes on V8's heap in bytes, without the texts. A `member` is one item of a half-full `Set` or `Map`. */
 const sizes = { tag: 110, reader: 100, reference: 8, condition: 56, collection: 150, member: 30 }
 
 /** The readers of a tag whose last one has been removed. Such a tag is unlisted, so it gets no other. */
-const nobody = new Set<Reader>()
+const nobody = new Set<EntryTags>()
 
 const sizeOf = ({ plain }: Tag) => sizes.tag + plain.length
 
-/** The tags of one entry, or the broad tags that stand in for its joined rows until those are looked up. */
-export class Reader {
+/** A reader: the tags of one entry, or the broad tags that stand in for its joined rows until those are looked up. */
+export class EntryTags {
   /** The first of its plain tags that has changed. It is kept up to date only until the reader is removed. */
   changed: string | undefined = undefined
   tags: ReadonlyArray<Tag> = []
@@ -43,7 +43,7 @@ export class Reader {
   }
 
   /** The bytes that it would take if it shared no tag. */
-  get bytesAlone(): number {
+  get unsharedBytes(): number {
     return this.tags.reduce((sum, tag) => sum + sizes.reference + sizeOf(tag), sizes.reader)
   }
 }
@@ -56,7 +56,7 @@ const sizeOfConditions = (tags: ReadonlyArray<Tag>): number =>
     0
   )
 
-const sizeOfReader = ({ tags }: Reader) => sizes.reader + sizes.reference * tags.length + sizeOfConditions(tags)
+const sizeOfReader = ({ tags }: EntryTags) => sizes.reader + sizes.reference * tags.length + sizeOfConditions(tags)
 
 export class ReadersByTag {
   /** An estimate of its memory and that of its readers. A tag counts once, for as long as it has a reader. */
@@ -64,15 +64,15 @@ export class ReadersByTag {
   /** The tags that have not changed, by their plain tags, and then by their conditions if they have several. */
   readonly #tags = new Map<string, Tag | Map<string, Tag>>()
 
-  add(tags: ReadonlyArray<string>): Reader {
-    const reader = new Reader()
+  add(tags: ReadonlyArray<string>): EntryTags {
+    const reader = new EntryTags()
     this.bytes += sizeOfReader(reader)
     this.extend(reader, tags)
     return reader
   }
 
   /** Gives further tags to a reader that has not been removed. */
-  extend(reader: Reader, tags: ReadonlyArray<string>): void {
+  extend(reader: EntryTags, tags: ReadonlyArray<string>): void {
     let condition = ""
     const added = tags.map((text) => {
       const own = conditionOf(text)
@@ -85,7 +85,7 @@ export class ReadersByTag {
   }
 
   /** Must be called once, when the reader's entry leaves memory. */
-  remove(reader: Reader): void {
+  remove(reader: EntryTags): void {
     this.bytes -= sizeOfReader(reader)
     for (const tag of reader.tags) {
       if (tag.readers instanceof Set) {
@@ -123,7 +123,7 @@ export class ReadersByTag {
     return listed instanceof Map ? listed.get(condition) : listed?.condition === condition ? listed : undefined
   }
 
-  #subscribe(reader: Reader, plain: string, condition: string): Tag {
+  #subscribe(reader: EntryTags, plain: string, condition: string): Tag {
     const tag = this.#find(plain, condition) ?? this.#list({ plain, condition, readers: reader })
     if (tag.readers === reader) return tag
     if (!(tag.readers instanceof Set)) {

@@ -2,7 +2,7 @@
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { assert, it } from "@effect/vitest"
-import { type Reader, ReadersByTag } from "../../../src/pgcache/memory/ReadersByTag.ts"
+import { type EntryTags, ReadersByTag } from "../../../src/pgcache/memory/ReadersByTag.ts"
 import { conditionOf, plainOf } from "../../../src/pgcache/memory/TagConditions.ts"
 import * as Dice from "../../lab/derived/dice.ts"
 
@@ -11,7 +11,7 @@ it("flags what a search of all readers finds, and forgets all with its last read
   const tags = conditions.flatMap((one) => [`t${one}`, `t${one}/id=1`, `t${one}/id=/?2`])
   for (let seed = 0; seed < 50; seed++) {
     const [dice, index] = [Dice.make(seed, "readers"), new ReadersByTag()]
-    const live = new Map<Reader, { readonly own: ReadonlyArray<string>; changed?: string | undefined }>()
+    const live = new Map<EntryTags, { readonly own: ReadonlyArray<string>; changed?: string | undefined }>()
     for (let step = 0; step < 200; step++) {
       if (dice.chance(0.4)) {
         const own = [dice.pick(tags), dice.pick(tags), dice.pick(tags)]
