@@ -92,7 +92,7 @@ const allNotes = (
 
 /**
  * Sets `stamps`: for each table, a hash of the catalog's rows on which its records and its values depend. `noter` is
- * its trigger function. A row's `xmin` also shows a change that was undone. `offset 0` keeps the planner to the indexes.
+ * its trigger function. A row's `xmin` also shows an undone change. `offset 0` keeps the planner to the indexes.
  */
 const stamps = (names: Names) => `select json_agg((
         with recursive tree (member) as (
