@@ -20,7 +20,8 @@ import { definer, identity, limits, type Routine } from "./LogSql.ts"
 
 /**
  * An expression for the snapshot since which each deletion has left a tombstone. The log's row with the id 0 has it,
- * and also the `gone` of its last pruning. If that differs, something else has emptied the log, and `gone` stands in.
+ * and also the `gone` of its last pruning. If that differs, something else has pruned or emptied the log, and `gone`
+ * stands in.
  */
 export const tombstonesSince = ({ log }: Names, gone: string) =>
   `coalesce((select data ->> 0 from ${log} where xid = 0 and data ->> 1 = ${gone}::text)::txid_snapshot, ${gone})`
