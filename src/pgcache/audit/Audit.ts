@@ -1,7 +1,7 @@
 /**
- * `PgCache`'s option `audit`, for tests: `Loads.ts` checks what each load (a run of a query's function) has read, and
- * `Hits.ts` compares each hit with fresh loads. A finding is a defect of its read. The layer dies with it again when it
- * closes, since the program under test may have caught the first defect, as an HTTP server does.
+ * `PgCache`'s option `audit`, for tests: `Loads.ts` checks what each load has read, and `Hits.ts` compares each hit
+ * with fresh loads. A finding is a defect of its read. The layer dies with it again when it closes, since the program
+ * under test may have caught the first defect, as an HTTP server does.
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -9,7 +9,7 @@ import type * as Scope from "effect/Scope"
 import * as DriverTransactions from "../../cache/context/DriverTransactions.ts"
 import * as Transaction from "../../cache/transactions/Transaction.ts"
 import type { Content } from "../memory/Memory.ts"
-import type { Auditor, Call } from "../read/QueryCall.ts"
+import type { AnyCall, Auditor } from "../read/QueryCall.ts"
 import * as Dates from "./Dates.ts"
 import * as Hits from "./Hits.ts"
 import * as Loads from "./Loads.ts"
@@ -37,8 +37,8 @@ export const make = Effect.fnUntraced(function* (
   yield* Effect.addFinalizer(() =>
     findings.size === 0 ? Effect.void : Effect.die(new Error([...findings].slice(0, maxShownFindings).join("\n")))
   )
-  const isChecked = <A, E, R>({ isOfAudit, query }: Call<A, E, R>) => query.isAudited && !isOfAudit
-  const checkSetup = <A, E, R>({ cache, query }: Call<A, E, R>) =>
+  const isChecked = ({ isOfAudit, query }: AnyCall) => query.isAudited && !isOfAudit
+  const checkSetup = ({ cache, query }: AnyCall) =>
     cache.log === undefined
       ? Effect.void
       : Effect.flatMap(cache.log.setupError, (setupError) =>

@@ -1,7 +1,7 @@
 /**
- * Under the option `audit`, notices that a load (a run of a cached query's function) calls `Date.now()` or `new
- * Date()`, since its result may then change without a write. Only a patch of the global `Date` can show that, so one is
- * in place while any such load runs. Drivers, pools and loggers read the clock too, so only the program's calls count.
+ * Under the option `audit`, notices that a query's load calls `Date.now()` or `new Date()`, since its result may then
+ * change without a write. Only a patch of the global `Date` can show that, so one is in place while any such load runs.
+ * Drivers, pools and loggers read the clock too, so only the program's calls count.
  */
 import * as Effect from "effect/Effect"
 import * as Callers from "../../tables/observe/Callers.ts"

@@ -35,16 +35,13 @@ interface Original extends Connections {
 }
 
 const ofDriver = (driver: Database): Original => {
-  // This tells the driver's wrapper that a layer starts on it. `driver.id` is the driver's own, unwrapped object.
+  // `driver.id` is the driver's own, unwrapped object.
   driver.onLayer()
   const copy = (size: number) => DriverCopies.of(driver.id, size)
   return { ...driver, isOfApplication: () => isWrapped(driver.id), isPGlite: "exec" in driver.id, copy }
 }
 
-/**
- * A client of Effect is always copied. One that was made just for the layer stays unused, and opens no connection.
- * `EffectSql.follow` starts to watch the client's statements.
- */
+/** A client of Effect is always copied. One that was made just for the layer stays unused, and opens no connection. */
 const ofClient = (sql: SqlClient.SqlClient): Effect.Effect<Original> =>
   Effect.as(EffectSql.follow(sql), {
     pool: Pool.ofClient(sql),

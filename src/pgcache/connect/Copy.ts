@@ -1,6 +1,6 @@
 /**
- * `PgCache.layer` asks PostgreSQL what has changed before each hit. So that it does not queue behind the application's
- * queries, it copies the application's database client: it opens a small pool with the same settings.
+ * A small pool with the application's settings, so that `PgCache.layer` does not queue behind the application's
+ * queries.
  */
 import type * as Effect from "effect/Effect"
 import type { Pool } from "../../tables/connection/Pool.ts"

@@ -1,6 +1,6 @@
 /**
- * Copies a client of `@effect/sql-pg`: opens a second pool with the same settings. `PgCache.layer` asks PostgreSQL what
- * has changed before each hit, and on a pool of its own it does not queue behind the application's queries.
+ * Copies a client of `@effect/sql-pg`: opens a second pool with the same settings. On that, `PgCache.layer` does not
+ * queue behind the application's queries.
  */
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"

@@ -1,10 +1,8 @@
 /**
  * Drops the cached results of a table, or all, when change records (the triggers' log of changed rows) may be missing.
  * That is so after DDL on a table, and at a new **epoch**, which begins when PostgreSQL restarts or a trigger fails to
- * write a record. An `Answer` is one read of the log, and its `Position` has the snapshot of that read. An inspection
- * is a read of the tables' triggers from the catalog, and gives a `Catalog`. `memory` holds this process's cached
- * results. A `Rule` is one declaration of a table, by `PgCache.table`. A table may have several, which
- * `declarations.ofTable` lists, and the first of them stands for the table in maps and metrics.
+ * write a record. An inspection reads the tables' triggers, and gives a `Catalog`. A table may have several
+ * declarations, and the first `Rule` stands for it in maps and metrics.
  *
  * A transaction that is open at such a moment is **in doubt**: it may have written without a record. So the drop is
  * repeated when it ends. After DDL, that concerns only the one table, since only its triggers can have failed:
@@ -49,7 +47,7 @@ export class Drops {
    * Drops entries, after the answer's records have expired their tags (`expired`). `before` and `catalog` are the
    * latest inspection before and after this answer, and so the same object unless the answer has a new one.
    * `isRedefined` says that an entry was invalidated because a view or a function that it uses has changed. Here that
-   * is only counted in the metrics (`meter`).
+   * is only counted.
    */
   apply(
     { epoch, notes }: Answer,
@@ -58,7 +56,7 @@ export class Drops {
     expired: Iterable<string>,
     isRedefined: boolean
   ): void {
-    // Why each table's results are dropped. The key undefined stands for all tables.
+    // The key undefined stands for all tables.
     const causes = new Map<Rule | undefined, Cause>()
     // A record of unknown rows, as of a `TRUNCATE`, says only that its table has changed. It counts as a drop too.
     for (const tag of expired) {
@@ -75,7 +73,6 @@ export class Drops {
     if (notes === null) causes.set(undefined, "missed_notes")
     if (catalog !== undefined && catalog !== before) {
       const open = openAt(position.snapshot, catalog)
-      // Within an epoch, only the tables that DDL has changed are dropped. A new epoch drops all.
       if (before?.inspected.epoch === epoch) {
         for (const rule of catalog.changedSince(before)) {
           const [table = rule] = this.declarations.ofTable(rule)

@@ -34,7 +34,6 @@ import type { Answer, ChangeRecord, Inspected, Queries, WithVersions } from "./Q
 /** Whether a change record may be the cause of an error: it has a byte that UTF-8 lacks, or is too large or corrupt. */
 const mayBeCausedByRecord = (error: unknown) => hasCode(error, /^(?:22|54|XX)\w{3}$/)
 
-/** Only the answer of an inspection says whose triggers are `working`. */
 const isInspection = (answer: Answer | Inspected): answer is Inspected => "working" in answer
 
 /** What a confirmation checks for DDL: only the declared tables, or all definitions. */
@@ -134,7 +133,6 @@ export class Follower {
     })
   }
 
-  /** Confirms with the catalog versions. If they have changed, it inspects the triggers, and else trusts the marker. */
   #compareVersions(catalog: Catalog, lastSnapshot: string, marker?: string): Session.Query<Answer | Inspected> {
     return Effect.flatMap(this.queries.versions(lastSnapshot), (answer) => {
       if (!catalog.isCurrentFor(answer)) return this.queries.inspect(lastSnapshot)
@@ -143,7 +141,6 @@ export class Follower {
     })
   }
 
-  /** Applies an answer. After a check of all definitions or an inspection, the deriver first refreshes its copy. */
   #receive(answer: Answer | Inspected, sequenceNumber: number, sentAt: number, check: Check): Session.Query<Answer> {
     const apply = () => {
       const last = this.position?.snapshot
@@ -165,13 +162,11 @@ export class Follower {
     if ("hasMarkers" in answer) this.hasMarkers = answer.hasMarkers
     if (isInspection(answer)) {
       this.catalog = new Catalog(this.declarations, answer)
-      // In the same epoch, only the statements on changed tables are planned again. Otherwise all statements are.
       if (before?.hasSameEpoch(answer)) this.deriver.checkPlans()
       else this.deriver.forgetPlans()
     }
     const changed = this.#changesByTag(answer.notes ?? [])
     for (const [tag, { rows, xids }] of changed) this.memory.expire(tag, xids, position, rows)
-    // Entries also have tags for the definitions, such as views and functions, that their statements use.
     const outdated = this.deriver.takeOutdated()
     const isRedefined = outdated.some((tag) => this.memory.has(tag))
     for (const tag of outdated) this.memory.expire(tag, [], position)
@@ -193,7 +188,7 @@ export class Follower {
 
   /**
    * The tags, without conditions, that some change records expire. Records of tables that only other layers declare
-   * concern no entry here. A row's `kept` has the columns that its update has certainly not changed.
+   * concern no entry here.
    */
   #changesByTag(records: ReadonlyArray<ChangeRecord>): ReadonlyMap<string, Changed> {
     const changed = new Map<string, Changed>()

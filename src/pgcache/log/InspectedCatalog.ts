@@ -93,7 +93,6 @@ export class Catalog {
     return this.hasSameEpoch(answer) && String(answer.stamps) === String(this.inspected.stamps)
   }
 
-  /** The declarations for which an earlier inspection has found another catalog version, or other columns. */
   changedSince(earlier: Catalog): ReadonlyArray<Rule> {
     return this.#rules.filter(({ name }, at) => {
       const [now, then] = [this, earlier].map(({ inspected }) => [inspected.stamps?.[at], inspected.working[name]])

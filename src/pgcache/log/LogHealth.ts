@@ -32,7 +32,6 @@ const setupErrorOf = ({ confirm, prune, schema }: Names, error: unknown): string
   return undefined
 }
 
-/** The cause of a transient error, with its remedy. */
 const outageOf = (error: unknown): string =>
   hasCode(error, /^55P03$/)
     ? "another session has locked the log: end its transaction. Hits return by themselves"

@@ -47,7 +47,6 @@ export interface Drop {
   readonly count: number
 }
 
-/** A table's name in metrics. */
 export const labelOf = ({ schema, table }: Rule): string => (schema === undefined ? table : `${schema}.${table}`)
 
 const dropsOf = (cause: Cause, table: string) =>

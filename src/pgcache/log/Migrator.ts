@@ -56,7 +56,6 @@ const pauseAfter = (attempts: number) =>
  */
 const isStatementError = (error: unknown) => hasCode(error, /^(?!08|53|57P)(?:\d\w|P0|XX)\w{3}$/)
 
-/** Why a table's triggers do not work, with the remedy. */
 const causes = {
   missing: "it does not exist: create it, or correct its name or the search_path. Hits then begin by themselves",
   foreign:
@@ -137,7 +136,6 @@ class Migrator {
     this.#run = run
   }
 
-  /** Begins a pass unless one is running, and waits for it for at most so many milliseconds. */
   passWithin(millis: number): Effect.Effect<unknown> {
     return Effect.suspend(() => Effect.exit(RealTime.joinWithin(this.#begin([]), millis)))
   }
@@ -147,7 +145,7 @@ class Migrator {
     return this.#isTableMissing ? this.passWithin(timeLimits.startup) : Effect.void
   }
 
-  /** Runs a pass as {@link passWithin} does, and says whether these declarations are migrated, or soon will be. */
+  /** Waits for a pass, and says whether these declarations are migrated, or soon will be. */
   fixes(broken: ReadonlyArray<Rule>, millis: number): Effect.Effect<boolean> {
     const isFixed = (progress: Progress | undefined) => progress?.isStuck === false && !progress.hasFailed
     return Effect.map(this.passWithin(millis), () => broken.every(({ name }) => isFixed(this.#progress.get(name))))
@@ -282,7 +280,7 @@ class Migrator {
   }
 }
 
-/** Runs the first pass, and waits a moment for it. It takes the arguments of the class. */
+/** Runs the first pass, and waits a moment for it. */
 export const make = (...parts: ConstructorParameters<typeof Migrator>): Effect.Effect<Migrator, never, Scope.Scope> =>
   Effect.acquireRelease(
     Effect.sync(() => new Migrator(...parts)),

@@ -1,8 +1,8 @@
 /**
- * Tells `read/Admission.ts` whether caching a query pays, by weighing the cost of its loads (runs of its function)
- * against their hits. A result earns 1 with its first hit. Caching a load has a **price** of 1/8, or less if the load
- * is slow. An account **closes** when the wasted prices add up to 8, and the query's misses then bypass the cache. A
- * few are still cached as trials, and a hit of one of them opens the account again.
+ * Tells `read/Admission.ts` whether caching a query pays, by weighing the cost of its loads against their hits. A
+ * result earns 1 with its first hit. Caching a load has a **price** of 1/8, or less if the load is slow. An account
+ * **closes** when the wasted prices add up to 8, and the query's misses then bypass the cache. A few are still cached
+ * as trials, and a hit of one of them opens the account again.
  *
  * A load counts as waste only once it is known to be: its result was not stored, or has ended unread. So the first pass
  * of a warm-up wastes nothing, however long it is.

@@ -1,8 +1,8 @@
 /**
  * The last change of each tag (a name for some rows), as far back as `maxBytes` allows. It checks the values that were
- * not in memory when PostgreSQL reported a change: those of running loads (runs of a query's function), and those of
- * other processes. **A change that is forgotten counts as one of its whole table, so a value may be refused needlessly,
- * but an old one is never accepted.**
+ * not in memory when PostgreSQL reported a change: those of running loads, and those of other processes. **A change
+ * that is forgotten counts as one of its whole table, so a value may be refused needlessly, but an old one is never
+ * accepted.**
  *
  * A **confirmation** is a query for new changes. Suppose that confirmation 12 brings a change of `users/id=7`. A load
  * that relies on confirmation 10 is then not stored if it has read that user, and is if it has read user 8. Once the
@@ -51,7 +51,6 @@ const sizeOf = (tag: string, changes: Changes) =>
     tag.length
   )
 
-/** The changes of one table. */
 class Table {
   readonly changes = new Lru<string, Changes>(Infinity, Infinity, sizeOf)
   /** The last change that it has forgotten, if there is one. It stands for that of each tag that `changes` lacks. */

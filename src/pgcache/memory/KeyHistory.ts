@@ -1,8 +1,8 @@
 /**
  * Helps to decide which misses are worth caching. A query whose results mostly end unread stops being cached, apart
- * from an occasional **trial**: a load (a run of its function) whose result is cached to see whether it gets a hit.
- * This file tells whether a key has missed before, and when its next trial is due. It is a hash table of fixed size, in
- * which a collision evicts, and only costs a load.
+ * from an occasional **trial**: a load whose result is cached to see whether it gets a hit. This file tells whether a
+ * key has missed before, and when its next trial is due. It is a hash table of fixed size, in which a collision evicts,
+ * and only costs a load.
  */
 import * as Hash from "effect/Hash"
 

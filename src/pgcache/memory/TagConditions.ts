@@ -37,7 +37,6 @@ export const conditionOf = (tag: string): string => {
   return tag.slice(start, end < 0 ? undefined : end)
 }
 
-/** A tag without its condition. */
 export const plainOf = (tag: string): string => {
   const { length } = conditionOf(tag)
   const start = tag.indexOf("/")
@@ -50,7 +49,6 @@ export const isOfAllRows = (tag: string): boolean => {
   return start < 0 || (tag[start + 1] === "?" && !tag.includes("/", start + 1))
 }
 
-/** The reverse of {@link plainOf} and {@link conditionOf}. */
 export const withCondition = (plain: string, condition: string): string => {
   if (condition === "") return plain
   const at = plain.indexOf("/")

@@ -1,8 +1,8 @@
 /**
  * Decides which misses of a query are worth caching. Any other miss is **skipped**: it runs the function as a program
  * without a cache would, with no query for new changes, no recording of its statements, and no copy of its result.
- * **That only decides what a call costs, and never which value it gets.** A valid entry is always used. A **load** is a
- * run of the function whose result may be cached, and its `LoadCost` is what it is charged to an account.
+ * **That only decides what a call costs, and never which value it gets.** A valid entry is always used. A load's
+ * `LoadCost` is what it is charged to an account.
  *
  * New keys, repeated keys and **bursts** (concurrent calls of one key) each have an {@link Account}. A result that ends
  * unread adds its price, at most 1/8, to the account's waste, and a result's first hit takes 1 off. At a waste of 8,
@@ -47,7 +47,6 @@ export class Admission {
   readonly #skipped = new Map<string, number>()
   /** How many of the query's last loads in a row were **private**: only for their own callers, as after a write. */
   #privateLoads = 0
-  /** How many results it has loaded for repeated keys. */
   #repeatedLoads = 0
   /** For how many milliseconds its last result was stored. A key that comes again later counts as new. */
   #lifetime = Infinity

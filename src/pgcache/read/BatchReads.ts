@@ -1,7 +1,7 @@
 /**
- * Decides whether a load (a run of a cached query's function) may be stored although a shared batch of a
- * `RequestResolver` has answered it. The batch runs with the context of its first caller's load, its **host**. **So
- * each service that it has read must be equal for both loads, and then counts as read by both.**
+ * Decides whether a query's load may be stored although a shared batch of a `RequestResolver` has answered it. The
+ * batch runs with the context of its first caller's load, its **host**. **So each service that it has read must be
+ * equal for both loads, and then counts as read by both.**
  *
  * Suppose that Ann's load begins a batch, and Bob's joins it. If the batch reads only their common SQL client, both are
  * stored. If it reads `CurrentUser`, Bob's answer was made for Ann, and is not stored. Services are compared by their

@@ -11,7 +11,6 @@ import * as Services from "./Services.ts"
 /** Whether a skipped call of the layer may have begun a resolver's batch, and whether a batch has spoiled a result. */
 const layerStateOf = ClientContext.slot(() => ({ hasSkippedBatch: false, hasSpoiledResult: false }))
 
-/** What is known of one query's use of batches. */
 export class BatchRisk {
   readonly #layer: ReturnType<typeof layerStateOf>
   #asksResolver = false
@@ -35,7 +34,6 @@ export class BatchRisk {
     this.#layer.hasSkippedBatch ||= this.#asksResolver
   }
 
-  /** Learns from the `recording` of an observed run of the query's function what that has waited for. */
   onLoaded(load: Load): void {
     const { recording, refusal } = load
     if (recording === undefined) return

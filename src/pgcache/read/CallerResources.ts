@@ -1,8 +1,8 @@
 /**
- * What a load (a run of a query's function) that several callers share borrows from its first caller: the services of
- * its context, and the stores of its `AsyncLocalStorage`. Once that caller has left, any of them may close. A load that
- * uses a closed one may catch the failure and return a fallback, which looks like any other result. So `Ownership.ts`
- * lets the load go on only while a waiting caller has the same resources, which are then still open.
+ * What a load that several callers share borrows from its first caller: the services of its context, and the stores of
+ * its `AsyncLocalStorage`. Once that caller has left, any of them may close. A load that uses a closed one may catch
+ * the failure and return a fallback, which looks like any other result. So `Ownership.ts` lets the load go on only
+ * while a waiting caller has the same resources, which are then still open.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -1,6 +1,6 @@
 /**
- * Notices that a load (a run of a cached query's function) has sent PostgreSQL a time which it may have computed from
- * `Date.now()`, such as "15 minutes ago". The result then gets old as time passes, although no write invalidates it.
+ * Notices that a query's load has sent PostgreSQL a time which it may have computed from `Date.now()`, such as "15
+ * minutes ago". The result then gets old as time passes, although no write invalidates it.
  *
  * Such a time has a **grain**, the unit to which it was rounded, and lies close to the present or a round distance from
  * it. A constant or an id may look the same by chance, so a time is only a **candidate**, of the finest grain that
@@ -72,7 +72,7 @@ interface Earlier {
 /** The memory for the {@link Earlier} records of each query, in bytes. */
 const maxBytes = 1_000_000
 
-/** The records of each query, by cache key. Its `Tally`, its object of statistics, only serves as its identity. */
+/** The records of each query, by cache key. Its `Tally` only serves as its identity. */
 const byTally = new WeakMap<Tally, Lru<string, Earlier>>()
 
 const makeMemory = () =>
@@ -86,8 +86,7 @@ const idList = { length: 10, within: 400 * day }
 
 /** The times that a load has sent, or has passed to other queries, other than its own arguments. */
 const timesOf = ({ args }: AnyCall, load: Load, statements: ReadonlyArray<SentStatement>): ReadonlyArray<number> => {
-  // Each find has two meanings, since a text without a zone may be in UTC or in local time. The scanner searches values
-  // with all their parts, but skips database clients (`isClient`).
+  // Each find has two meanings, since a text without a zone may be in UTC or in local time.
   const found: Array<readonly [number, number]> = []
   const scanner = new Scanner((time, local) => found.push([time, local]), -Infinity, isClient)
   for (const { parameters, text } of statements) {

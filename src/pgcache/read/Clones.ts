@@ -63,7 +63,6 @@ const copyWith = (whole: object, copy: Copy, onlyObjects = false): object | unde
   }
   if (whole.constructor === URL) return new URL(String(whole))
   if (Result.isResult(whole)) return Result.mapBoth(whole, { onFailure: copy, onSuccess: copy })
-  // For the remaining kinds, such as maps and sets, `ValueKinds.withParts` copies those that it knows.
   const isImmutable =
     whole === Option.none() || Redacted.isRedacted(whole) || ValueKinds.textOfImmutable(whole) !== undefined
   return isImmutable ? whole : (ValueKinds.withParts(whole, copy) ?? ofPgResult(whole, copy))

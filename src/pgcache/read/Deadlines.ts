@@ -1,7 +1,7 @@
 /**
- * Expires a cached result when the clock may change it, since nothing shows whether its **load**, the run of the
- * query's function, has called `new Date()`. **A comparison of the clock with a time gives the same answer until that
- * time has come.** So a result lasts until the first time in its rows that had not passed when its load began:
+ * Expires a cached result when the clock may change it, since nothing shows whether its load has called `new Date()`.
+ * **A comparison of the clock with a time gives the same answer until that time has come.** So a result lasts until the
+ * first time in its rows that had not passed when its load began:
  *
  * 1. At 12:00:00, a load reads a session that was made at 11:00 and ends at 12:00:20, and finds it valid.
  * 2. Its entry ends at 12:00:20, and so do the entries of the cached queries that have called this one.
@@ -19,9 +19,9 @@ import type { AnyCall } from "./QueryCall.ts"
 import type { Load } from "./QueryLoad.ts"
 
 /**
- * Has `recording`, the log of a load's SQL statements, collect the timestamps in their rows that have not passed. Call
- * it before the load's function runs. The function may read the platform's clock (`real`) or Effect's (`ofClock`),
- * which differ under a test clock, so times are kept by both.
+ * Has `recording` collect the timestamps in a load's rows that have not passed. Call it before the load's function
+ * runs. The function may read the platform's clock (`real`) or Effect's (`ofClock`), which differ under a test clock,
+ * so times are kept by both.
  */
 export const begin = ({ clock }: AnyCall, load: Load, recording: Recording): void => {
   load.startTime = Moments.now(clock)
@@ -50,8 +50,8 @@ export const apply = (call: AnyCall, load: Load, recording: Recording, exit: Exi
   if (hasUnseenWait && Exit.isSuccess(exit)) expireBy(RowTimes.of(exit.value, timesSince))
 
   // Times among the SQL parameters may come from the clock too. One like `new Date()` may change each millisecond
-  // (`readsClock`), so the result is neither stored nor shared (`keepPrivate`). A rounded one, like the start of today,
-  // holds until `changesAt`, and so does the result.
+  // (`readsClock`), so the result is neither stored nor shared. A rounded one, like the start of today, holds until
+  // `changesAt`, and so does the result.
   const found = load.startTime && ClockParameters.judge(call, load, statements, load.startTime.real)
   if (found === undefined) return
   // A `ttl` says for how long a result may lag behind a parameter, as it does for `now()`. `isTimed` then makes the

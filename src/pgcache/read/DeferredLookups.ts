@@ -1,10 +1,9 @@
 /**
- * Keeps an entry (a cached query's result) alive when a table that it has joined changes in other rows. An entry's
- * **tags** name the rows that it depends on, and triggers write a **change record** for each write. A query for todo 7
- * and its author does not say which author that is. So at first the entry has broad tags: for all authors, or for all
- * that match an equality such as `org = 3`. Only once one of those has changed does a **key lookup** run, a further
- * query that finds the joined rows. Most entries end before that, or join tables that are seldom written, and so never
- * cost a lookup.
+ * Keeps an entry alive when a table that it has joined changes in other rows. An entry's **tags** name the rows that it
+ * depends on, and triggers write a **change record** for each write. A query for todo 7 and its author does not say
+ * which author that is. So at first the entry has broad tags: for all authors, or for all that match an equality such
+ * as `org = 3`. Only once one of those has changed does a **key lookup** run, a further query that finds the joined
+ * rows. Most entries end before that, or join tables that are seldom written, and so never cost a lookup.
  *
  * **A late lookup finds the rows that the entry was made of, if none of the entry's rows has changed in between.** That
  * is known only after a further **confirmation**, the query for new change records. Without it:
@@ -19,7 +18,7 @@
  * cached in memory too, until a row that the lookup has read changes. If the record of such a change has not arrived
  * yet, the further confirmation brings it, and invalidates the entry that has used the answer.
  *
- * Points in time, such as `asOf`, are the sequence numbers of confirmations. `log.follower.position` has the latest.
+ * Points in time, such as `asOf`, are the sequence numbers of confirmations.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -60,7 +59,7 @@ const memoOf = (log: Log, memory: Memory, { key }: Packed): Memo => {
 
 /**
  * Runs an entry's key lookups. If neither the entry's own rows nor the joined ones have changed since `asOf`, the entry
- * gets the tags of the joined rows, and this gives true. `tally` only collects the query's statistics.
+ * gets the tags of the joined rows, and this gives true.
  */
 const lookUp = Effect.fnUntraced(function* (
   log: Log,

@@ -1,7 +1,7 @@
 /**
- * Applies to a **load**, a run of a query's function, what was **derived** from its statements' `EXPLAIN` plans. The
- * rows that they read become the load's **tags**, such as `todos/org=7`, whose change ends the result. Whatever could
- * change the result without a write, such as `now()`, is a **refusal**: a reason not to store it.
+ * Applies to a query's load what was **derived** from its statements' `EXPLAIN` plans. The rows that they read become
+ * the load's **tags**, such as `todos/org=7`, whose change ends the result. Whatever could change the result without a
+ * write, such as `now()`, is a **refusal**: a reason not to store it.
  */
 import { warnOnce } from "../../core/backend/WarningLog.ts"
 import type { Rows } from "../../tables/declare/DeclaredTable.ts"
@@ -20,7 +20,6 @@ export const add = (call: AnyCall, load: Load, recording: Recording, derived: De
   const { definitions, lookups, readsSettings, refusal } = derived
   const timeRefusal = refusalOfTime(derived)
   cache.auditor?.onRowsDerived(load, derived)
-  // The query's statistics report which writes invalidate its entries.
   if (refusal === undefined) call.tally.narrowed.add(derived)
   for (const rows of query.hasReads ? besideDeclared(load, recording, derived) : derived.rows) load.follow(rows)
   // A lookup stands for joined rows that only a further query would find, and a definition for a view or the like.

@@ -6,7 +6,6 @@
 import { perProcess } from "../../core/model/perProcess.ts"
 import * as Readers from "../../tables/observe/Readers.ts"
 
-/** The definitions of one name. */
 export interface Definitions {
   count: number
   /** The file and the line of the first, for messages. */
@@ -22,7 +21,6 @@ export const registry = perProcess("PgCache/definitions", () => ({
   others: { count: 1 }
 }))
 
-/** Counts a new definition. */
 export const add = (name: string): Definitions => {
   const { byName, others } = registry
   const sameName: Definitions =

@@ -41,7 +41,6 @@ import * as SharedVersion from "./SharedVersion.ts"
 import * as Sharing from "./Sharing.ts"
 import * as Values from "./Values.ts"
 
-/** Answers a call of a query with these arguments, whose function is `effect`. */
 export const read = <A, E, R>(
   cache: Cache,
   query: Definition<A, R>,
@@ -177,7 +176,6 @@ const find = <A, E, R>(
   )
 }
 
-/** Why an entry cannot answer a call, if it cannot. */
 const missReasonOf = (call: AnyCall, { content, tags }: Entry): MissReason | undefined => {
   if (tags.changed !== undefined) return "invalidated"
   return hasExpired(content, call.clock) ? "expired" : undefined
@@ -187,7 +185,7 @@ const missReasonOf = (call: AnyCall, { content, tags }: Entry): MissReason | und
 const mayHideWrite = ({ fiber }: AnyCall, { tags, deferred }: Entry): boolean =>
   DriverTransactions.mayHideOwnWrites(fiber, () => [...tags.keys, ...tagsOfJoins(deferred?.joins ?? [])])
 
-/** Counts a hit. The outer loads now depend on the entry's rows too, so they inherit its tags, which name those. */
+/** The outer loads now depend on the entry's rows too, so they inherit its tags. */
 const hit = <A, E, R>(call: Call<A, E, R>, entry: Entry, value: A): Effect.Effect<A, never, R> => {
   const { auditor } = call.cache
   const { content, tags, deferred } = entry

@@ -1,6 +1,6 @@
 /**
- * What is special about a call of a query from inside a **load**, which is the run of another query's function, or of a
- * store's. That outer load is cached only if everything that it has waited for is known to invalidate it.
+ * What is special about a call of a query from inside the load of another query, or of a store. That outer load is
+ * cached only if everything that it has waited for is known to invalidate it.
  */
 import * as Effect from "effect/Effect"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"

@@ -1,7 +1,7 @@
 /**
  * Finds the argument or the service that keeps a query's keys from repeating, for a warning. A call's key is made of
  * **parts**: its arguments, and the services that the query's function reads. This file compares the parts of some
- * **new** keys in a row, which are keys that have not been seen lately. A **load** is a run of the function.
+ * **new** keys in a row, which are keys that have not been seen lately.
  *
  * A query's `Account` of new keys weighs the cost of caching them against their hits. When too many results have
  * expired unread, it **closes**, and misses of new keys are **skipped**: they run the function without the cache. It
@@ -170,7 +170,6 @@ class Comparison {
     return `${differ}; ${this.alwaysNew[0]?.[1].adviceToNarrow}, or call the function without PgCache.query`
   }
 
-  /** Whether a part has been both 0 and 1. */
   countsFromZero(label: string): boolean {
     return ["0", "1"].every((text) => this.values.get(label)?.hashes.has(Hash.string(text)))
   }
@@ -250,7 +249,7 @@ export class KeyDiagnosis {
     return this.#hitsAtStart !== this.#hitsOf(call)
   }
 
-  /** The query's statistics (`tally`) count its hits, and the account also the loads that a caller has shared. */
+  /** Besides hits, the account counts the loads that a caller has shared. */
   #hitsOf(call: AnyCall): number {
     return call.tally.hits + this.#account.hits
   }

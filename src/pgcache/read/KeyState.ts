@@ -1,6 +1,6 @@
 /**
- * The callers who wait for one key, and its **flights**: the running loads (runs of the query's function) that they
- * share. Whenever a flight ends, all of the key's callers are woken.
+ * The callers who wait for one key, and its **flights**: the running loads that they share. Whenever a flight ends, all
+ * of the key's callers are woken.
  */
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import * as RealTime from "../../tables/connection/RealTime.ts"
@@ -17,7 +17,6 @@ export interface KeyState {
   readonly callers: Set<Waiter>
   /** The tags (rows) of its last result, which a running load probably has too. Undefined if that was not reusable. */
   expectedTags: Tags | undefined
-  /** How many of its flights have ended. */
   endCount: number
   isWaking: boolean
 }

@@ -1,7 +1,7 @@
 /**
- * Checks that a **load**, a run of a query's function, has had no input but its key and its SQL statements. Its
- * `recording` has its statements and waits, and its `spy` the services that it has read. Any other input is a
- * **refusal**: a reason not to store the result, which `tables/Refusal.ts` explains to the user. It has two strengths:
+ * Checks that a query's load has had no input but its key and its SQL statements. Its `recording` has its statements
+ * and waits, and its `spy` the services that it has read. Any other input is a **refusal**: a reason not to store the
+ * result, which `tables/Refusal.ts` explains to the user. It has two strengths:
  *
  * - `load.refuse` also refuses the **outer** loads, those of the queries that have called this one.
  * - `load.keepPrivate` refuses only this load. An outer query may be stored all the same, if it has the option `ttl`,

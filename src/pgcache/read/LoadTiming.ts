@@ -3,8 +3,8 @@
  * as hung, when another load of the same key may begin, and whether a miss may skip its confirmation. **That only
  * decides how soon a caller is answered, and never which value it may get.**
  *
- * A **load** is one run of the query's function, and a **flight** is a load that callers share. A **confirmation** is
- * the round trip that fetches the latest changes from PostgreSQL's log table, which a read normally waits for.
+ * A **flight** is a load that callers share. A **confirmation** is the round trip that fetches the latest changes from
+ * PostgreSQL's log table, which a read normally waits for.
  *
  * Suppose that loads take 800 ms. A load then counts as hung after 1,600 ms. If a write makes one useless to later
  * callers, the next begins 200 ms after it at the earliest, so that at most four run at once.
@@ -39,11 +39,7 @@ export class LoadTiming {
   #usualTime: number | undefined
   #missesToConfirm = limits.firstMisses
   #confirmedAt = -Infinity
-  /**
-   * A statement such as `SET search_path` may change what a pool's queries return, so the cache then drops entries, and
-   * counts those drops. This is the count at which this query last stored a result. After a further drop, the query
-   * takes no entry that other processes have shared, until it has loaded and stored a result of its own again.
-   */
+  /** How often the layer had dropped entries for a pool's change of state, when this query last stored a result. */
   dropsAtLastStore = 0
 
   onStart(isConfirmed: boolean, now: number): void {

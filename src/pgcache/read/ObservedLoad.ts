@@ -71,14 +71,12 @@ const observed = <A, E, R>(
   const { outer, query } = call
   const recording = new Recording(outer.map((other) => other.recording).filter((other) => other !== undefined))
   const waits = Waits.watch(recording)
-  // A key lookup is a further query that finds which rows of a joined table the result depends on. It is put off until
-  // that table changes, so a derivation whose plans are all known needs no round trip, and gives an `Exit`.
-  const defersKeyLookups = true
-  const derive = deriver.begin(defersKeyLookups)
+  // The query for a join's rows is put off until the joined table changes, so a derivation whose plans are all known
+  // needs no round trip, and gives an `Exit`.
+  const derive = deriver.begin(/* defersKeyLookups */ true)
   load.recording = recording
   // The times in its rows are collected, since the result will expire at the first that is still ahead.
   Deadlines.begin(call, load, recording)
-  // A result that may be stored is copied while the load is still observed.
   const copied = storing ? Effect.flatMap(effect, (loaded) => Values.copyInLoad(call, load, loaded)) : effect
   // `supervised` has the fibers that the function forks watched too. `aroundFork` makes this load, and its flight,
   // enclose whatever the function calls, so that inner queries pass their tags to it.

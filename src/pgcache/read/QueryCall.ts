@@ -31,7 +31,6 @@ import * as Tally from "./Tally.ts"
 export interface Auditor {
   /** Whether a confirmation might wait for a connection that a transaction around the caller holds unnoticed. */
   readonly confirmationMayDeadlock: () => boolean
-  /** Runs a load's effect, and then checks what it has read. */
   readonly aroundLoad: <A, E, R>(
     call: Call<A, E, R>,
     load: Load,
@@ -144,12 +143,10 @@ export class Call<A, E, R> {
     return this.#memoryKey
   }
 
-  /** The query's counts of why it misses, for the layer's `stats`. */
   get tally(): Tally.Tally {
     return Tally.of(this.#recorder)
   }
 
-  /** Recomputes its key in memory from the services as they are now. */
   refreshKey(): void {
     const { memoryKeyPrefix, sameName, services } = this.query
     // A second definition of the name makes entries from the servers ambiguous: they may be the results of either. So

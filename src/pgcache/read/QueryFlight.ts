@@ -1,6 +1,6 @@
 /**
- * A **flight** is a load (a run of a query's function) that other callers of its key may wait for. This file decides
- * whether its result is new enough for such a caller.
+ * A **flight** is a load that other callers of its key may wait for. This file decides whether its result is new enough
+ * for such a caller.
  *
  * A **confirmation** is a query that asks PostgreSQL for new changes of rows. Confirmations and calls take sequence
  * numbers from one counter: a call's is `since`, and the call `isConfirmed` once a later confirmation has been applied.

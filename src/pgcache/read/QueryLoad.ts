@@ -179,7 +179,6 @@ export class Load implements QueryLoads.QueryLoad {
     return tags
   }
 
-  /** Inherits the tags and the expiry of a query inside it. */
   inherit({ isUnguarded = false, joins = [], tags }: Inherited, content?: Content): void {
     if (!this.isRunning) return
     if (joins.length > 0) this.joins = [...new Set([...this.joins, ...joins])]
@@ -217,7 +216,6 @@ export class Load implements QueryLoads.QueryLoad {
     this.refuse(Refusal.make("store"))
   }
 
-  /** Keeps its value from being stored or shared, and so all values that are made of it. */
   refuse(refusal: Refusal.Refusal): void {
     if (!this.isRunning || this.log === undefined) return
     // The first call's reason is reported, in place of one from `keepPrivate`, which an outer query might excuse.
@@ -226,7 +224,6 @@ export class Load implements QueryLoads.QueryLoad {
     this.isPrivate = true
   }
 
-  /** Keeps its own value from being stored or shared. */
   keepPrivate(refusal?: Refusal.Refusal): void {
     this.isPrivate = true
     this.refusal ??= refusal

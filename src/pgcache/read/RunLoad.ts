@@ -83,7 +83,6 @@ export const run = <A, E, R>(call: Call<A, E, R>, load: Load, flight?: Flight) =
   })
 }
 
-/** Adds what the load has found out about the result's dependence on the clock. */
 const withTimesOf = <A>({ isTimed, lastTime, nextTime }: Load, prepared: Values.Prepared<A>): Values.Prepared<A> => ({
   ...prepared,
   content: { ...prepared.content, isTimed, nextTime, lastTime }

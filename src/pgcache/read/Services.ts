@@ -1,8 +1,8 @@
 /**
  * The services that are part of a cached query's keys. A result may depend on a service such as the current user, so
- * the keys include every service that any **load** (a run of the query's function) has read from its caller's context.
- * A service appears in a key as its **fingerprint**, a text that stands for its value.
- * An `AsyncLocalStorage` that a load has read counts as a service too, and this file names each such **storage**.
+ * the keys include every service that any of its loads has read from its caller's context. A service appears in a key
+ * as its **fingerprint**, a text that stands for its value. An `AsyncLocalStorage` that a load has read counts as a
+ * service too, and this file names each such **storage**.
  *
  * The first value of each service is the **usual** one, and adds nothing to a key. So a service that all callers share,
  * such as an SQL client, costs a hit one look-up, and learning of a service leaves the earlier entries valid.
@@ -76,7 +76,6 @@ export const valueOf = (context: Context.Context<never>, key: Context.Key<never,
   return key.key === Statement.CurrentTransformer.key ? EffectSql.userTransformerOf(value) : value
 }
 
-/** The text that stands for a caller's service in a key. It reads the service by {@link valueOf}. */
 export const fingerprintOf = (context: Context.Context<never>, key: Context.Key<never, unknown>): string => {
   const value = valueOf(context, key)
   if (key.key !== wholeContext) return Fingerprints.ofService(value)
@@ -91,7 +90,6 @@ const maxServices = 100
 export class Services {
   readonly known: Array<{ readonly key: Context.Key<never, unknown>; readonly usual: string }> = []
 
-  /** Adds the services that a load with this context has read. */
   learn(names: Iterable<string>, context: Context.Context<never>): void {
     for (const given of names) {
       const isKnown = (name: string) => this.known.some(({ key }) => key.key === name)

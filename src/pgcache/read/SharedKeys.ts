@@ -98,7 +98,6 @@ export class SharedKeys {
     this.#own = own
   }
 
-  /** The key for a caller's values of the services with these `names`. */
   of(names: ReadonlyArray<string>, context: Context.Context<never>): SharedKey | Incomparable {
     const [data, all]: [Array<string>, Array<string>] = [[], []]
     for (const name of [...names].sort()) {
@@ -106,7 +105,6 @@ export class SharedKeys {
       const value = Services.valueOf(context, Services.keyOf(name))
       if (value === undefined) continue
       let [hasClient, isOpaque] = [false, false]
-      // `Fingerprints.of` prints data as text, and calls this for each function, symbol or instance in the service.
       const identify: Fingerprints.Identify = (part) => {
         if (isDataClass(part)) return part.name
         const client = ofClient(part)

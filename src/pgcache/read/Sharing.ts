@@ -48,7 +48,6 @@ export type OnMiss<A, E, R> = (call: Call<A, E, R>, reason: MissReason) => Effec
 /** Looks into memory, and calls `onMiss` unless that answers the call. */
 type Find = <A, E, R>(call: Call<A, E, R>, onMiss: OnMiss<A, E, R>) => Effect.Effect<A, E, R>
 
-/** Answers a call that has missed in memory. */
 export const share = <A, E, R>(call: Call<A, E, R>, reason: MissReason, find: Find): Effect.Effect<A, E, R> => {
   // The caller is listed only under its finalizer, so that no interruption can leave it behind.
   let caller: Caller<A, E, R> | undefined
@@ -71,7 +70,6 @@ export class Caller<A, E, R> implements KeyState.Waiter {
   readonly #find: Find
   readonly #beganAt = RealTime.now()
   #reason: MissReason
-  /** How many of the flights that it has joined have failed. */
   #failures = 0
   /** True once a flight's result or failure has turned out to be only for its leader. It then joins no other. */
   #hasWaitedInVain = false
@@ -163,7 +161,6 @@ export class Caller<A, E, R> implements KeyState.Waiter {
     if (this.#seenEndCount !== this.key.endCount) this.#resume?.()
   }
 
-  /** After a wait: takes the result of its own flight or a joined one, or else looks into memory and decides anew. */
   #lookAgain(): Effect.Effect<A, E, R> {
     const { call, joined } = this
     // A flight without a load has only asked a cache server, so `PgCache.together` need not count it as a wait.

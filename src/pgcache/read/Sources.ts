@@ -3,9 +3,6 @@
  * `PgCache.layer` has stored. A result holds only while its pool would give the same answer. So all entries are dropped
  * when a connection changes its state, as by `SET search_path`, or a pool no longer leads to the layer's server, as
  * after a switchover. A new temporary table ends only the entries that have read a table of its name.
- *
- * `Log` is the layer's link to the database's log of changes. Its `deriver` knows the catalog, and so a table's tag.
- * Its `follower.position` says how far the changes have been applied to `Memory`, which holds the entries.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -26,7 +23,6 @@ interface SourceUse {
 }
 
 export class Sources implements Watcher {
-  /** How many times a source has caused entries to be dropped. */
   drops = 0
   readonly #log: Log
   readonly #memory: Memory

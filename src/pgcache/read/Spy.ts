@@ -1,7 +1,7 @@
 /**
- * Records which services a load (a run of a cached query's function) reads from its caller's context, so that their
- * values can join its key. **Each service that may have shaped the result counts as read.** If a load reads
- * `CurrentUser`, Ann's result must not serve Bob. A **store**, the value of an `AsyncLocalStorage`, counts too.
+ * Records which services a query's load reads from its caller's context, so that their values can join its key. **Each
+ * service that may have shaped the result counts as read.** If a load reads `CurrentUser`, Ann's result must not serve
+ * Bob. A **store**, the value of an `AsyncLocalStorage`, counts too.
  *
  * The load's context has a {@link RecordingMap}, which reports each look-up to the spy. But `Effect.provide` and the
  * like copy that map, and the copy reports nothing. So the spy follows copies:
@@ -114,7 +114,6 @@ export class Spy implements Waits.Reader, Listener, BatchReads.LoadReads {
     })
   }
 
-  /** Called when the services are copied or listed. From now on, its fibers' contexts get recording maps too. */
   onCopy(): void {
     this.hasLateCopy ||= !this.waits.recording.isOpen
     if (!this.waits.recording.isOpen) return
@@ -151,7 +150,6 @@ export class Spy implements Waits.Reader, Listener, BatchReads.LoadReads {
     return undefined
   }
 
-  /** Whether the reads from this context are reported to this spy. */
   sees(context: Context.Context<never>): boolean {
     return listenerOf(context) === this
   }

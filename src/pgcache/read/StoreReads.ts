@@ -1,7 +1,7 @@
 /**
- * A cached query's key includes each **store** (value of an `AsyncLocalStorage`) that its **load**, the run of its
- * function, is seen to read. This file notices that a load may have depended on a store unseen, through another
- * caller's batch, as made by a DataLoader or Prisma. Such a batch runs in the async context of its first caller:
+ * A cached query's key includes each **store** (value of an `AsyncLocalStorage`) that its load is seen to read. This
+ * file notices that a load may have depended on a store unseen, through another caller's batch, as made by a DataLoader
+ * or Prisma. Such a batch runs in the async context of its first caller:
  *
  * 1. Ann's load and Bob's each call `loader.load(id)`, and wait for a promise.
  * 2. The batch reads the tenant from an `AsyncLocalStorage`, and gets Ann's. Only her load is seen to read it.
@@ -29,7 +29,6 @@ interface Last {
 /** For each query, the last reads by the names of their storages. */
 const byQuery = new WeakMap<object, Map<string, Last>>()
 
-/** Records that a load of a query has read the storage with this name. */
 export const record = (query: object, name: string, fingerprint: string): void => {
   const all = byQuery.getOrInsertComputed(query, () => new Map())
   const last = all.get(name)

@@ -1,7 +1,6 @@
 /**
  * What `PgCache.layer` has counted for each query, so that a user can see why it misses. A hit runs none of this. A
- * cached result has **tags**, each of which stands for some rows of a table or for all, and is invalidated by a write
- * to those rows. A **refusal** is a reason for which a result is not cached.
+ * **refusal** is a reason for which a result is not cached.
  */
 import type * as Effect from "effect/Effect"
 import type { NotStoredReason } from "../../cache/stats/Reasons.ts"
@@ -96,7 +95,6 @@ export class Tally {
     this.#notStored[reason] = (this.#notStored[reason] ?? 0) + 1
   }
 
-  /** Records the tables on which a loaded result with these tags depends as a whole. */
   onLoaded(tags: ReadonlyArray<string>): void {
     for (const tag of tags) {
       const table = isOfAllRows(tag) ? tableOf(tag) : undefined

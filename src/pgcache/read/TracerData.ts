@@ -59,7 +59,6 @@ const ofScopes = (storage: Storage, scopes: object): unknown =>
 
 const baggageKey = Symbol.for("OpenTelemetry Baggage Key")
 
-/** Whether a store is a context of OpenTelemetry. */
 export const isContext = (store: unknown): boolean =>
   hasMethod(store, "getValue") && hasMethod(store, "setValue") && hasMethod(store, "deleteValue")
 

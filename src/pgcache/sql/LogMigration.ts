@@ -72,13 +72,11 @@ const planned = (code: string) => {
 }
 
 /**
- * Creates what is missing of the log, and then of each declaration's triggers. At last it drops leftover triggers:
- * those that a table has kept after it was renamed, swapped out or detached. A layer that migrates by itself passes
- * `sparesDisabled`, so that it does not enable a trigger that somebody has disabled.
+ * Creates what is missing of the log, and then of each declaration's triggers. At last it drops leftover triggers, as
+ * of a renamed table. A layer that migrates by itself passes `sparesDisabled`, so that it does not enable a trigger
+ * that somebody has disabled.
  */
 export const up = (names: Names, rules: ReadonlyArray<Rule>, { sparesDisabled = false } = {}): string => {
-  // The log's tables and sequences, and its functions: `confirm` reads new records, `prune` deletes old ones, and
-  // `watch` detects DDL. The shared functions write records for all triggers, and `PlanFunction` gives queries' plans.
   const log =
     LogSql.create(names) +
     ensureOfLog(confirm(names)) +

@@ -42,7 +42,6 @@ export const hasDisabledTrigger = (triggerFunction: string): string =>
   `exists (select from (${Triggers.membersOf("root")}) as members,
     lateral (select from pg_trigger where tgrelid = member and tgfoid = ${triggerFunction} and tgenabled = 'D' offset 0) as disabled)`
 
-/** A query for a {@link Table} of each declaration. */
 export const tables = (names: Names, rules: ReadonlyArray<Rule>): string => {
   const functions = `pg_proc where pronamespace = to_regnamespace(${literal(identifier(names.schema))}) and`
   // The log and its bookkeeping. Their oids change if they are dropped and made again.

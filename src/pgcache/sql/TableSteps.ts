@@ -50,7 +50,6 @@ const columns = {
   reading: "text"
 }
 
-/** The signature of the trigger function of the declaration with this name. */
 export const signatureOf = ({ schema }: Names, name: string): string =>
   `${qualified(schema, `${functionPrefix}${name}`)}()`
 
