@@ -50,64 +50,80 @@ export const unnamed = [
 ].join(", ")
 
 /** The relations whose every column and index matters: tables with this package's triggers, views, composite types. */
-const watched = `select tgrelid from pg_trigger where tgname ^@ 'ghostdb_' union select ev_class from pg_rewrite where ${isUserDefined()}
+const watchedRelations = `select tgrelid from pg_trigger where tgname ^@ 'ghostdb_' union select ev_class from pg_rewrite where ${isUserDefined()}
   union select oid from pg_class where relkind = 'c'`
 
 /**
  * An expression that changes with the row `c` of `pg_class`. `TRUNCATE`, `REFRESH` and `VACUUM FULL` write that row
- * too. So only what a cached result can read counts by its `xmin`, and any other relation by the fields that matter.
+ * too. So only what a cached result can read counts by its `xmin`. Any other relation, such as a materialized view
+ * (`m`), counts by the fields that matter.
  */
-export const versionOfRelation = `case when c.relkind <> 'm' and c.oid in (${watched}) then c.xmin::text
+export const versionOfRelation = `case when c.relkind <> 'm' and c.oid in (${watchedRelations}) then c.xmin::text
   else concat_ws(' ', c.oid, relname, relnamespace, relnatts, relowner, relacl, relrowsecurity) end`
 
 /**
  * The arrays of oids `temporary` and `watched`. With `offset 0`, each is computed only once. The version leaves
  * temporary relations out, since no cached result reads one.
  */
-const lists = `select temporary, array(${watched} except select unnest(temporary)) as watched
+const lists = `select temporary, array(${watchedRelations} except select unnest(temporary)) as watched
   from (select array(select oid from pg_class where relpersistence = 't') as temporary offset 0) as lists offset 0`
+
+// Each of these hashes changes with the DDL on what it is named after.
+const schemas = hashOf(`pg_namespace where nspname !~ '^pg_'`)
+const functions = hashOf(`pg_proc where ${isUserDefined()}`)
+const inheritance = hashOf("pg_inherits")
+const viewsAndRules = hashOf(`pg_rewrite where ${isUserDefined()} and ev_class <> all (temporary)`)
+const relations = hashOf(
+  `pg_class as c where ${isUserDefined()} and (${isRelation} or relkind = 'c')`,
+  versionOfRelation
+)
+const looseColumns = `case when exists (${looseCollations}) then ${hashOf(`pg_attribute where ${isUserDefined("attrelid")} and attrelid <> all (temporary) and attcollation in (${looseCollations})`)} end`
+
+/** All types but arrays. A table's type is renamed and moved with it, so it shows such a change that was undone. */
+const types = hashOf(
+  `pg_type where ${isUserDefined()} and typelem = 0 and typrelid <> all (temporary) and not typname ^@ 'pg_toast'`
+)
+
+/** The columns (`objsubid > 0`) that have a user's type. They decide which overloads a statement may call. */
+const typedColumns = hashOf(
+  `pg_depend where refclassid = 'pg_type'::regclass and ${isUserDefined("refobjid")} and objsubid > 0 and objid <> all (temporary)`
+)
+
+// These two cover which further tables a write may change: a foreign key has triggers, and a default or a constraint
+// depends on the functions that it calls. The defaults and constraints of temporary tables are left out.
+const triggers = hashOf("pg_trigger")
+const usesOfFunctions =
+  hashOf(`pg_depend where refclassid = 'pg_proc'::regclass and ${isUserDefined("refobjid")} and objid <> all (temporary
+    || array(select oid from pg_attrdef where adrelid = any (temporary)) || array(select oid from pg_constraint where conrelid = any (temporary)))`)
 
 /** An expression for the catalog version. */
 export const version = `(select concat_ws(' ', ${[
   unnamed,
-  hashOf(`pg_rewrite where ${isUserDefined()} and ev_class <> all (temporary)`),
-  ...["pg_policy", "pg_proc"].map((name) => hashOf(`${name} where ${isUserDefined()}`)),
-  hashOf(`pg_namespace where nspname !~ '^pg_'`),
-  hashOf(`pg_class as c where ${isUserDefined()} and (${isRelation} or relkind = 'c')`, versionOfRelation),
-  // A table's type is renamed and moved with it, so it shows such a change that was undone.
-  hashOf(
-    `pg_type where ${isUserDefined()} and typelem = 0 and typrelid <> all (temporary) and not typname ^@ 'pg_toast'`
-  ),
-  `case when exists (${looseCollations}) then ${hashOf(`pg_attribute where ${isUserDefined("attrelid")} and attrelid <> all (temporary) and attcollation in (${looseCollations})`)} end`,
+  viewsAndRules,
+  hashOf(`pg_policy where ${isUserDefined()}`),
+  functions,
+  schemas,
+  relations,
+  types,
+  looseColumns,
   constraintsOf(`in (select oid from pg_class where ${isUserDefined()} and ${isRelation})`),
-  hashOf("pg_inherits"),
-  // These two cover which further tables a write may change: a foreign key has triggers, and a default or a constraint
-  // depends on the functions that it calls.
-  hashOf("pg_trigger"),
-  hashOf(`pg_depend where refclassid = 'pg_proc'::regclass and ${isUserDefined("refobjid")} and objid <> all (temporary
-    || array(select oid from pg_attrdef where adrelid = any (temporary)) || array(select oid from pg_constraint where conrelid = any (temporary)))`),
-  // The columns that have a user's type. They decide which overloads of a function a statement may call.
-  hashOf(
-    `pg_depend where refclassid = 'pg_type'::regclass and ${isUserDefined("refobjid")} and objsubid > 0 and objid <> all (temporary)`
-  ),
+  inheritance,
+  triggers,
+  usesOfFunctions,
+  typedColumns,
   hashOf("pg_attribute where attrelid = any (watched)"),
   hashOf("pg_index where indrelid = any (watched)")
 ].join(",\n  ")}) from (${lists}) as lists)`
 
 /**
  * The **DDL marker**, a cheap substitute for the version that changes at least as often as a definition does. It skips
- * most of the version's rows: the columns, indexes and triggers of relations. In their place, `markerOf` gives the time
- * at which the session last parsed a prepared statement that names the relations with these oids. PostgreSQL parses
- * that statement again after any DDL on one of them, and another list of oids gets a new statement.
+ * most of the version's rows: the columns, indexes, triggers and row types of relations. In their place, `markerOf`
+ * calls an SQL function with the oids of all relations. That function prepares a statement for each list of oids,
+ * roughly `select 'now'::timestamptz where true or array['16384'::oid] is null`, and executes it. The time is fixed
+ * when the statement is parsed, and PostgreSQL parses it again after any DDL on a relation whose oid it has.
  */
-export const ddlMarker = (markerOf: (oids: string) => string): string =>
-  `concat_ws(' ', ${[
-    markerOf(
-      `array(select oid from pg_class where ${isUserDefined()} and (${isRelation} or relkind = 'c') order by 1)::text`
-    ),
-    unnamed,
-    hashOf(`pg_proc where ${isUserDefined()}`),
-    hashOf(`pg_namespace where nspname !~ '^pg_'`),
-    hashOf(`pg_type where ${isUserDefined()} and typelem = 0 and typrelid = 0`),
-    hashOf("pg_inherits")
-  ].join(", ")})`
+export const ddlMarker = (markerOf: (oids: string) => string): string => {
+  const oids = `array(select oid from pg_class where ${isUserDefined()} and (${isRelation} or relkind = 'c') order by 1)::text`
+  const scalarTypes = hashOf(`pg_type where ${isUserDefined()} and typelem = 0 and typrelid = 0`)
+  return `concat_ws(' ', ${[markerOf(oids), unnamed, functions, schemas, scalarTypes, inheritance].join(", ")})`
+}

@@ -5,7 +5,8 @@
  * PostGIS has an immutable `ST_SRID(geometry)`, a volatile `ST_SRID(topogeometry)`, and a volatile implicit cast from
  * `topogeometry`. No plan tells which of them runs. But a value of a user's type must come from somewhere: a table with
  * such a column, a cast that names it, a function or an operator that gives it, or a parameter. Only an argument
- * without a type of its own, such as a string, can take such a type without any of these.
+ * without a type of its own, such as a string, can take such a type without any of these. Any other argument is
+ * `typed`.
  */
 import { type Argument, keyOf } from "../text/Words.ts"
 import { isUserDefined } from "./CatalogVersion.ts"
@@ -45,32 +46,55 @@ export const signature = `case when prokind = 'f' and ${isOverloaded} then json_
 /** An expression for the types of that row's parameters and result. */
 export const typesOfRoutine = "(coalesce(proallargtypes, proargtypes::oid[]) || prorettype)"
 
+/**
+ * A CTE of the types (`whole`) that directly contain a user's type (`part`), as an array, a domain, a range or a row
+ * does, or that inherit from it. The `pg_class` subquery turns a table, which `pg_depend` names, into its row type.
+ */
+const parts = `parts (whole, part) as (
+    select coalesce((select reltype from pg_class where tableoid = classid and oid = objid), objid), refobjid from pg_depend
+    where refclassid = 'pg_type'::regclass and ${isUserDefined("refobjid")} and classid in ('pg_type'::regclass, 'pg_class'::regclass)
+    union select heir.reltype, parent.reltype from pg_inherits
+      join pg_class as heir on heir.oid = inhrelid join pg_class as parent on parent.oid = inhparent
+  )`
+
+/**
+ * A CTE of the user's types (`origin`) in those overloads, casts and operators for which the condition holds, each with
+ * every type that contains it at any depth, itself included (`holder`).
+ */
+const holdersFor = (condition: string) => `holders (origin, holder) as (
+    select oid, oid from pg_type where ${isUserDefined()} and typtype in ('b', 'c', 'e') and typcategory <> 'A' and oid = any (array(
+      select distinct unnest(${typesOfRoutine}) from pg_proc as p join pg_language as l on l.oid = prolang
+      where ${isUserDefined("p.oid")} and ${condition}
+        and (${isOverloaded} or p.oid in (select castfunc from pg_cast union select oprcode from pg_operator where ${isUserDefined()}))))
+    union select origin, whole from holders join parts on part = holder where whole <> 0
+  )`
+
+/**
+ * A CTE of the functions that have a holder among their types. One `gives` it if it is the last of those types, which
+ * is the result's, or that of an output parameter.
+ */
+const uses = `uses as (
+    select origin, p.oid, proname, at > cardinality(${typesOfRoutine}) - 1 or coalesce(proargmodes[at] in ('o', 'b', 't'), false) as gives
+    from pg_proc as p cross join unnest(${typesOfRoutine}) with ordinality as used (holder, at) join holders using (holder)
+    where ${isUserDefined("p.oid")}
+  )`
+
+/** A CTE of the names by which a statement can get or use an origin: its holders, and those functions and operators. */
+const spellings = `spellings (origin, name, is_operator, gives) as (
+    select origin, typname, false, true from holders join pg_type on oid = holder
+    union select origin, proname, false, gives from uses
+    union select origin, oprname, true, gives from uses join pg_operator on oprcode::oid = uses.oid
+  )`
+
+/** The {@link Names} among some `spellings` of the origin `t.oid`. */
 const namesWhere = (
   rows: string
 ) => `(select json_build_object('names', array_agg(distinct name) filter (where not is_operator),
   'operators', array_agg(distinct name) filter (where is_operator)) from spellings where origin = t.oid and ${rows})`
 
 /** An expression for the {@link TypeUsage} of each type in the functions `p` for which a condition holds. */
-export const query = (condition: string): string => `(with recursive parts (whole, part) as (
-    select coalesce((select reltype from pg_class where tableoid = classid and oid = objid), objid), refobjid from pg_depend
-    where refclassid = 'pg_type'::regclass and ${isUserDefined("refobjid")} and classid in ('pg_type'::regclass, 'pg_class'::regclass)
-    union select heir.reltype, parent.reltype from pg_inherits
-      join pg_class as heir on heir.oid = inhrelid join pg_class as parent on parent.oid = inhparent
-  ), holders (origin, holder) as (
-    select oid, oid from pg_type where ${isUserDefined()} and typtype in ('b', 'c', 'e') and typcategory <> 'A' and oid = any (array(
-      select distinct unnest(${typesOfRoutine}) from pg_proc as p join pg_language as l on l.oid = prolang
-      where ${isUserDefined("p.oid")} and ${condition}
-        and (${isOverloaded} or p.oid in (select castfunc from pg_cast union select oprcode from pg_operator where ${isUserDefined()}))))
-    union select origin, whole from holders join parts on part = holder where whole <> 0
-  ), uses as (
-    select origin, p.oid, proname, at > cardinality(${typesOfRoutine}) - 1 or coalesce(proargmodes[at] in ('o', 'b', 't'), false) as gives
-    from pg_proc as p cross join unnest(${typesOfRoutine}) with ordinality as used (holder, at) join holders using (holder)
-    where ${isUserDefined("p.oid")}
-  ), spellings (origin, name, is_operator, gives) as (
-    select origin, typname, false, true from holders join pg_type on oid = holder
-    union select origin, proname, false, gives from uses
-    union select origin, oprname, true, gives from uses join pg_operator on oprcode::oid = uses.oid
-  ) select json_agg(json_build_object('oid', oid::bigint, 'holders', holders, 'givers', ${namesWhere("gives")}, 'takers', ${namesWhere("not gives")},
+export const query = (condition: string): string =>
+  `(with recursive ${parts}, ${holdersFor(condition)}, ${uses}, ${spellings} select json_agg(json_build_object('oid', oid::bigint, 'holders', holders, 'givers', ${namesWhere("gives")}, 'takers', ${namesWhere("not gives")},
     'isCastTo', exists (select from pg_cast where casttarget = t.oid and castcontext = 'i')))
   from (select origin as oid, array_agg(holder::bigint) as holders from holders group by origin) as t)`
 

@@ -46,7 +46,7 @@ export interface Relation {
   readonly name: string
   /** The letter of `pg_class.relkind`. */
   readonly kind: string
-  /** The indexes, in the layer's list, of this table and then of those that it inherits from. It is null if none. */
+  /** The positions, in the layer's list, of this table and then of those that it inherits from. It is null if none. */
   readonly listed: ReadonlyArray<number> | null
   /** Whether it is an unlisted table that an extension has brought. */
   readonly isOfExtension: boolean
@@ -142,12 +142,19 @@ const isBtreeOrHash =
 const hasIndex = (condition: string) =>
   `exists (select from pg_index where indrelid = c.oid and indkey[0] = attnum and indisvalid and indpred is null and ${condition})`
 
+/**
+ * Estimates the distinct values of the column `a`: by the statistics, in which a negative `n_distinct` is a fraction of
+ * the rows, or else by the labels of its enum, or else as 100.
+ */
+const distinctValues = `coalesce((select max(case when n_distinct < 0 then -n_distinct * c.reltuples else n_distinct end) from pg_stats as s
+      where (schemaname, tablename, s.attname) = (nspname, c.relname, a.attname) and n_distinct <> 0),
+      nullif((select count(*) from pg_enum where enumtypid = atttypid), 0), 100)`
+
+/** The {@link Column}s of the row `c` of `pg_class`. With `offset 0`, each one's kind is computed only once. */
 const columns = `select json_object_agg(attname, json_build_object('kind', kind,
     'isIndexed', ${hasIndex(isBtreeOrHash)},
     'isUnique', ${hasIndex("indisunique and indimmediate and indnkeyatts = 1")},
-    'distinct', coalesce((select max(case when n_distinct < 0 then -n_distinct * c.reltuples else n_distinct end) from pg_stats as s
-      where (schemaname, tablename, s.attname) = (nspname, c.relname, a.attname) and n_distinct <> 0),
-      nullif((select count(*) from pg_enum where enumtypid = atttypid), 0), 100)))
+    'distinct', ${distinctValues}))
   from pg_attribute as a, lateral (select ${ColumnKinds.ofAttribute} as kind offset 0) as kinds
   where attrelid = c.oid and attnum > 0 and kind is not null`
 
@@ -159,6 +166,23 @@ const indexes = `select json_agg(json_build_object('isUnique', indisunique, 'col
 const namesOf = (condition: string) =>
   `select json_agg(attname) from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped and ${condition}`
 
+/**
+ * A recursive CTE that has each listed table (`root`) with its position in the list (`at`), once for each `member`: the
+ * table itself, and all that inherit from it.
+ */
+const family = `family (root, member, at) as (
+    select root, root, at - 1 from json_array_elements_text($1::text::json) with ordinality as listed (name, at),
+      cast(to_regclass(name) as oid) as root
+    union select root, inhrelid, at from family join pg_inherits on inhparent = member)`
+
+const positions = `(select member, array_agg(at order by member <> root, at) as listed from family group by member)`
+const heirs = `(select inhparent, array_agg(inhrelid::bigint order by inhrelid) as children from pg_inherits group by inhparent)`
+
+const relationVersion = `concat_ws(' ', c.oid, ${versionOfRelation}, nspname, n.nspacl, children,
+      ${hashOf("pg_rewrite where ev_class = c.oid")}, ${hashOf("pg_policy where polrelid = c.oid")},
+      case when ${isUserDefined("c.oid")} and (listed is not null or relkind = 'v') then ${hashOf("pg_attribute where attrelid = c.oid")} end)`
+
+/** The {@link Relation}s. */
 const relations = `select json_agg(json_build_object('oid', c.oid::bigint, 'schema', nspname, 'name', relname, 'kind', relkind,
     'listed', listed, 'children', children,
     'isOfExtension', listed is null and relkind = 'r'
@@ -172,12 +196,10 @@ const relations = `select json_agg(json_build_object('oid', c.oid::bigint, 'sche
     'names', case when listed is not null then (${namesOf("true")}) end,
     'virtual', case when listed is not null then (${namesOf("attgenerated = 'v'")}) end,
     'constraints', concat_ws(' ', ${constraintsOf("= c.oid")}),
-    'version', concat_ws(' ', c.oid, ${versionOfRelation}, nspname, n.nspacl, children,
-      ${hashOf("pg_rewrite where ev_class = c.oid")}, ${hashOf("pg_policy where polrelid = c.oid")},
-      case when ${isUserDefined("c.oid")} and (listed is not null or relkind = 'v') then ${hashOf("pg_attribute where attrelid = c.oid")} end)))
+    'version', ${relationVersion}))
   from pg_class as c join pg_namespace as n on n.oid = relnamespace
-    left join (select member, array_agg(at order by member <> root, at) as listed from family group by member) as lists on member = c.oid
-    left join (select inhparent, array_agg(inhrelid::bigint order by inhrelid) as children from pg_inherits group by inhparent) as heirs on inhparent = c.oid
+    left join ${positions} as lists on member = c.oid
+    left join ${heirs} as heirs on inhparent = c.oid
   where ${isRelation} and nspname <> 'information_schema'`
 
 const callOf = (routine: string) => `(select quote_ident(proname) || '()' from pg_proc where oid = ${routine})`
@@ -195,6 +217,7 @@ const source = `case when prokind = 'a' then (select concat_ws(' ', ${["aggtrans
     when lanname in ('sql', 'plpgsql') then concat_ws(E'\\n', pg_get_expr(proargdefaults, 0),
       case when prosrc = '' then substring(pg_get_functiondef(p.oid) from '\\n((?:BEGIN ATOMIC|RETURN ).*)') else prosrc end) end`
 
+/** The {@link Routine}s: first the built-in ones, one for each name and volatility, and then the users'. */
 const routines = `select json_agg(routine) from (
     select distinct on (proname, provolatile) json_build_object('name', proname, 'isOwn', false, 'isProcedure', false, 'volatility', provolatile,
       'source', null, 'path', '', 'takesRow', false, 'isOverload', false, 'signature', null, 'types', '[]'::json, 'version', '') as routine
@@ -231,12 +254,10 @@ const fields = hashOf(
 
 /**
  * Gives an {@link Answer}. `$1` is a JSON array of the listed tables' quoted names, and `$2` the planning function's
- * signature. Printing a view locks its tables, so the query gives up on a lock soon.
+ * signature. Printing a view locks its tables, so the query gives up on a lock soon. Its `case` makes that setting
+ * apply before anything else is evaluated.
  */
-export const query = `with recursive family (root, member, at) as (
-    select root, root, at - 1 from json_array_elements_text($1::text::json) with ordinality as listed (name, at),
-      cast(to_regclass(name) as oid) as root
-    union select root, inhrelid, at from family join pg_inherits on inhparent = member)
+export const query = `with recursive ${family}
   select case when set_config('lock_timeout', '50', true) > '' then json_build_object('version', ${version}, 'server', ${server}, 'unnamed', concat_ws(' ', ${unnamed}, ${fields}),
     'extensions', ${hashOf("pg_extension")}::text, 'schemas', current_schemas(true), 'hasPlanFunction', to_regprocedure($2::text) is not null,
     'hasLooseCollation', exists (${looseCollations}), 'types', ${Types.query}, 'sideEffects', ${SideEffects.query},

@@ -1,15 +1,13 @@
 /**
  * A **key lookup** is a further query that finds which rows a statement's joins lead to. For `todos join users on
  * users.id = author where org = 7`, it reads the authors of those todos, so that the cached result depends on these
- * users, and not on all. If it fails or finds too many rows (**overflows**), the join restricts nothing.
- *
- * It may be deferred until a joined table changes. The cache's entry then holds it in a compact form, as
- * {@link Packed}.
+ * users, and not on all. If it fails or finds too many rows (**overflows**), the join restricts nothing, and the
+ * resulting `Rows` have a `cause` that tells the user why. The lookup may be deferred until a joined table changes. The
+ * cache's entry then holds it in a compact form, as {@link Packed}.
  *
  * A **scan** is the read of one table in the statement's plan. Its **equalities** say that a column has one of some
  * values, which are `known` from the statement, or `lookedUp` in another scan's rows. A `Source` is the application's
- * pool, on which `Requests` runs the lookup under a deadline. A `cause` is the text that tells the user why a result
- * depends on all rows of a table, if it does.
+ * pool.
  */
 import * as Effect from "effect/Effect"
 import { Lru } from "../../core/runtime/Lru.ts"
@@ -38,7 +36,9 @@ export const limits = {
   room: 1_000_000
 }
 
-/** For each pool, the fingerprints of the steps that have overflowed, with the monotonic time of their next try. */
+/**
+ * For each pool, the steps that have overflowed, by their SQL (fingerprint), with the monotonic time of their next try.
+ */
 const pausedSteps = new WeakMap<Source, Lru<string, number>>()
 
 const makePausedSteps = () => new Lru<string, number>(Infinity, limits.room, (key) => key.length + 100)
@@ -138,7 +138,7 @@ export class KeyLookup {
 
   /** The rows of the joined tables that the result depends on until the lookup has run, which may be all of them. */
   get fallbackRows(): ReadonlyArray<Rows> {
-    return this.#rowsOf(Scans.withoutLookup(this.#known))
+    return this.#fallBack()
   }
 
   pack(): Packed {
@@ -161,62 +161,63 @@ export class KeyLookup {
    * connection by `connectedBy`.
    */
   run(deadline: number, connectedBy?: number, memo?: Memo): Effect.Effect<ReadonlyArray<Rows>> {
-    const source = this.#source
-    const fallBack = (cause: string) => this.#rowsOf(Scans.withoutLookup(this.#known), cause)
-    if (isRefused(this.#scans)) return Effect.succeed(fallBack(Causes.ofRefusal))
-    const paused = pausedSteps.getOrInsertComputed(source, makePausedSteps)
-    // Unless a step is paused, only unusable values (an odd spelling, or too many) can leave a join unrestricted.
-    let cause = Causes.ofValues
+    if (isRefused(this.#scans)) return Effect.succeed(this.#fallBack(Causes.ofRefusal))
+    const paused = pausedSteps.getOrInsertComputed(this.#source, makePausedSteps)
+    let hasPausedStep = false
     const query = KeyLookupQuery.make(this.#scans, this.#known, {
       maxPagedRows: this.#maxPagedRows,
       isKnownToOverflow: (fingerprint) => {
         const isPaused = (paused.use(fingerprint) ?? -Infinity) > RealTime.now()
-        if (isPaused) cause = Causes.ofOverflow
+        hasPausedStep ||= isPaused
         return isPaused
       }
     })
-    if (query === undefined) return Effect.succeed(fallBack(cause))
+    // Unless a step is paused, only unusable values (an odd spelling, or too many) can leave a join unrestricted.
+    const cause = hasPausedStep ? Causes.ofOverflow : Causes.ofValues
+    if (query === undefined) return Effect.succeed(this.#fallBack(cause))
     // A query that leaves out a paused step has another answer, so it neither uses nor fills the memo.
-    const hasAllSteps = cause === Causes.ofValues
-    if (hasAllSteps && memo?.answer !== undefined)
+    if (!hasPausedStep && memo?.answer !== undefined)
       return Effect.succeed(this.#rowsOf(query.read(memo.answer).valuesOf, cause))
-    const call = { settings: [...this.#settings, ...KeyLookupQuery.settings], queries: [query.text()], deadline }
-    const answer = Effect.match(PlanFunction.call(this.#requests.planFunction, source, call), {
-      onSuccess: ([text]) => text,
+    return Effect.map(this.#send(query.text(), deadline, connectedBy), (answer) => {
+      if (answer === undefined) return this.#fallBack(Causes.ofFailure)
+      const { overflows, valuesOf } = query.read(answer)
+      for (const fingerprint of overflows) paused.set(fingerprint, RealTime.now() + limits.pause)
+      if (!hasPausedStep && overflows.length === 0) memo?.keep(answer, this.#readFrom(valuesOf))
+      return this.#rowsOf(valuesOf, overflows.length > 0 ? Causes.ofOverflow : cause)
+    })
+  }
+
+  /** Runs the query inside the migration's read-only function. It gives undefined if that fails or is late. */
+  #send(text: string, deadline: number, connectedBy: number | undefined): Effect.Effect<string | undefined> {
+    const call = { settings: [...this.#settings, ...KeyLookupQuery.settings], queries: [text], deadline }
+    const answer = Effect.match(PlanFunction.call(this.#requests.planFunction, this.#source, call), {
+      onSuccess: ([value]) => value,
       onFailure: ({ code }) => {
         // SQLSTATE class 42 includes a missing privilege, which would fail each later lookup too.
         if (code.startsWith("42")) refused.add(this.#scans)
         return undefined
       }
     })
-    return Effect.map(this.#requests.ask(source, answer, deadline, connectedBy), (text) => {
-      if (text === undefined) return fallBack(Causes.ofFailure)
-      const { overflows, valuesOf } = query.read(text)
-      for (const fingerprint of overflows) paused.set(fingerprint, RealTime.now() + limits.pause)
-      if (hasAllSteps && overflows.length === 0) memo?.keep(text, this.#readFrom(valuesOf))
-      return this.#rowsOf(valuesOf, overflows.length > 0 ? Causes.ofOverflow : cause)
-    })
+    return this.#requests.ask(this.#source, answer, deadline, connectedBy)
   }
 
-  /**
-   * The rows whose change may change the lookup's answer. A scan's `reads` has the columns whose updates count. Under a
-   * `LIMIT`, that list may lack a column that the lookup uses. The list is then dropped, so that any update counts.
-   */
+  /** The rows whose change may change the lookup's answer: those of the scans from which it reads keys. */
   #readFrom(valuesOf: (equality: Scans.Equality) => Scans.ColumnValues): ReadonlyArray<Rows> {
-    const sources = Map.groupBy(
-      equalitiesOf(this.#scans).flatMap(({ lookedUp }) => lookedUp),
-      ({ scan }) => scan
-    )
-    return [...sources].flatMap(([scan, lookedUp]) => {
-      const readsAllUsed = [...lookedUp, ...scan.equalities].every(({ column }) =>
-        scan.whole.reads?.names.includes(column)
-      )
+    return [...Scans.keyColumnsOf(this.#scans)].flatMap(([scan, keyColumns]) => {
+      // Only updates of the columns that the scan `reads` count. Under a `LIMIT`, those may lack a column that the
+      // lookup returns or filters by. The list is then dropped, so that any update counts.
+      const read = scan.whole.reads?.names
+      const readsAllUsed = [...keyColumns, ...scan.equalities].every(({ column }) => read?.includes(column))
       return Scans.rowsOf(scan, valuesOf).map((rows) => (readsAllUsed ? rows : { ...rows, reads: undefined }))
     })
   }
 
+  #fallBack(cause?: string): ReadonlyArray<Rows> {
+    return this.#rowsOf(Scans.withoutLookup(this.#known), cause)
+  }
+
   #rowsOf(valuesOf: (equality: Scans.Equality) => Scans.ColumnValues, cause?: string): ReadonlyArray<Rows> {
-    return this.#scans.flatMap((scan) => (scan.isJoined ? Scans.rowsOf(scan, valuesOf, cause) : []))
+    return this.#scans.flatMap((scan) => (scan.needsLookup ? Scans.rowsOf(scan, valuesOf, cause) : []))
   }
 }
 

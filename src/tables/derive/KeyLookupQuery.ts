@@ -1,17 +1,23 @@
 /**
  * Builds the SQL of a **key lookup**, which reads the keys that a statement joins by, and parses its answer. A cached
- * result then depends only on those rows of the joined table. Each scan that gives such keys becomes a **step**, one
- * CTE. For `todos join users on users.id = author where org = 7 and kind = 'a'`, the one step is roughly `select
- * author, kind = 'a' as passes from todos where org = 7 limit 1001`.
+ * result then depends only on those rows of the joined tables. Each scan that gives such keys becomes a **step**, one
+ * CTE. Take todos with `org = 7 and kind = 'a'`, joined to their authors, which are joined to their teams:
  *
- * The input is from `Scans.ts`. A scan's rows match any of its `terms`, and a term is a conjunction of equalities. An
- * equality compares a column with values that are `known` from the parameters, or `lookedUp` in an earlier step. Only a
- * term's `indexPrefix`, its equalities on the first columns of an index, stands in the `where`, so the limit bounds the
- * rows that a step reads. The rest of the term is the step's filter, which only marks the rows that pass it.
+ * ```text
+ * scan   equalities                         step
+ * todos  org = 7, kind = 'a'                select author, kind = 'a' as passes from todos where org = 7 limit 1001
+ * users  id is looked up in todos.author    select team, true as passes from users where id = any (…) limit 1001
+ * teams  id is looked up in users.team      none, since no scan needs its keys
+ * ```
+ *
+ * A scan's rows match any of its `terms`, and a term is a conjunction of equalities. Only a term's `indexPrefix`, its
+ * equalities on the first columns of an index, stands in the `where`, so the limit bounds the rows that a step reads.
+ * The rest of the term is the step's filter, which only marks the rows that pass it. `known` has each equality's values
+ * that come from the statement, or undefined if their spelling is uncertain, as that of `"007"` is.
  */
 import { takeWhile } from "effect/Array"
 import { identifier, literal } from "../declare/Quote.ts"
-import type { ColumnValues, Equality, KnownValues, Scan } from "./Scans.ts"
+import { type ColumnValues, type Equality, type KnownValues, keyColumnsOf, type Scan } from "./Scans.ts"
 import type { Settings } from "./Statement.ts"
 
 /** A step with more rows than this **overflows**. The result then depends on any row that it may be joined to. */
@@ -68,13 +74,45 @@ const sqlOf = (steps: ReadonlyArray<Step>): string => {
   return `with ${steps.map(({ name, query }) => `${name} as materialized (${query})`)} select array_to_json(array[${lists}])`
 }
 
-/** Gives undefined if no step is possible: no value to start from is certain, or each step is known to overflow. */
+/** Parses the answer of {@link sqlOf} for `all` steps. `steps` has the same ones by their scans. */
+const parse = (
+  answer: string,
+  steps: ReadonlyMap<Scan, Step>,
+  all: ReadonlyArray<Step>,
+  known: KnownValues
+): Answer => {
+  const results: ReadonlyArray<ReadonlyArray<ReadonlyArray<string | null> | null>> = JSON.parse(answer)
+  const hasOverflowed = (step: Step) => (results[all.indexOf(step)]?.length ?? Infinity) > step.limit
+  const found = new Map<Equality, ColumnValues>()
+  const valuesOf = (equality: Equality): ColumnValues =>
+    found.getOrInsertComputed(equality, () => {
+      const knownValues = known.get(equality)
+      if (knownValues === undefined) return undefined
+      const texts = new Set(knownValues)
+      for (const { column, scan } of equality.lookedUp) {
+        const step = steps.get(scan)
+        // A step's keys are incomplete if it has overflowed, or if the values in its own `where` were incomplete.
+        if (step === undefined || hasOverflowed(step) || !step.indexed.every(valuesOf)) return undefined
+        const at = step.columns.indexOf(column)
+        for (const row of results[all.indexOf(step)] ?? []) {
+          if (row === null) continue
+          const text = row[at] ?? null
+          // As under `NOT IN`, one null makes the result depend on all rows.
+          if (equality.nullMatchesAll && text === null) return undefined
+          if (text !== null) texts.add(text)
+        }
+      }
+      return [...texts]
+    })
+  return { valuesOf, overflows: all.filter(hasOverflowed).map(({ fingerprint }) => fingerprint) }
+}
+
+/**
+ * Each scan must come after those from which it looks keys up. Gives undefined if no step is possible: no value to
+ * start from is certain, or each step is known to overflow.
+ */
 export const make = (scans: ReadonlyArray<Scan>, known: KnownValues, options: Options): KeyLookupQuery | undefined => {
-  // For each scan, its columns from which other scans get their keys.
-  const joinColumns = Map.groupBy(
-    scans.flatMap(({ equalities }) => equalities.flatMap(({ lookedUp }) => lookedUp)),
-    ({ scan }) => scan
-  )
+  const keyColumns = keyColumnsOf(scans)
   const steps = new Map<Scan, Step>()
 
   /** Whether SQL can list an equality's values: the known ones are certain and few, and the others have a step. */
@@ -95,7 +133,8 @@ export const make = (scans: ReadonlyArray<Scan>, known: KnownValues, options: Op
     terms.map((term) => term.map(conditionOf).join(" and ") || "true").join(" or ")
 
   for (const scan of scans) {
-    const [columns, terms] = [[...new Set(joinColumns.get(scan)?.map(({ column }) => column))], scan.terms]
+    const { terms } = scan
+    const columns = [...new Set(keyColumns.get(scan)?.map(({ column }) => column))]
     // A scan gets no step if nothing needs its keys, if it reads its whole table, or if a term can use no index.
     if (columns.length === 0 || terms === undefined) continue
     const indexed = terms.map(({ indexPrefix }) => takeWhile(indexPrefix, isUsable))
@@ -113,33 +152,5 @@ export const make = (scans: ReadonlyArray<Scan>, known: KnownValues, options: Op
   if (steps.size === 0) return undefined
 
   const all = [...steps.values()]
-  return {
-    text: () => sqlOf(all),
-    read: (answer) => {
-      const results: ReadonlyArray<ReadonlyArray<ReadonlyArray<string | null> | null>> = JSON.parse(answer)
-      const hasOverflowed = (step: Step) => (results[all.indexOf(step)]?.length ?? Infinity) > step.limit
-      const found = new Map<Equality, ColumnValues>()
-      const valuesOf = (equality: Equality): ColumnValues =>
-        found.getOrInsertComputed(equality, () => {
-          const knownValues = known.get(equality)
-          if (knownValues === undefined) return undefined
-          const texts = new Set(knownValues)
-          for (const { column, scan } of equality.lookedUp) {
-            const step = steps.get(scan)
-            // A step's keys are incomplete if it has overflowed, or if the values in its own `where` were incomplete.
-            if (step === undefined || hasOverflowed(step) || !step.indexed.every(valuesOf)) return undefined
-            const at = step.columns.indexOf(column)
-            for (const row of results[all.indexOf(step)] ?? []) {
-              if (row === null) continue
-              const text = row[at] ?? null
-              // As under `NOT IN`, one null makes the result depend on all rows.
-              if (equality.nullMatchesAll && text === null) return undefined
-              if (text !== null) texts.add(text)
-            }
-          }
-          return [...texts]
-        })
-      return { valuesOf, overflows: all.filter(hasOverflowed).map(({ fingerprint }) => fingerprint) }
-    }
-  }
+  return { text: () => sqlOf(all), read: (answer) => parse(answer, steps, all, known) }
 }

@@ -5,18 +5,17 @@
  *
  * A `Reach` has the `words` of the statement's text, and all that they may name, also through views and functions. Only
  * **listed** tables, those given to `PgCache.layer` or `Outbox.layer`, have triggers. Reading another is a **refusal**:
- * a reason not to cache. A table may be listed by several **declarations**, each with the columns that its triggers
- * record, and those whose updates it ignores.
+ * a reason not to cache. A listed table has one or more **declarations**, whose member `all` stands for all its rows.
  */
 
 import { type Catalog, constraintsOf } from "../catalog/Catalog.ts"
 import type { Reach } from "../catalog/Reach.ts"
-import type { Relation } from "../catalog/Relations.ts"
 import type { Plain } from "../declare/ColumnKinds.ts"
 import type { Rows, Table } from "../declare/DeclaredTable.ts"
 import * as Causes from "../plan/Causes.ts"
+import type { Condition, Scope } from "../plan/Conditions.ts"
 import * as Joins from "../plan/Joins.ts"
-import { type Column, type Node, pathsOf, type Scan } from "../plan/Nodes.ts"
+import { type Column, type Node, pathsOf, type Scan, treeOf } from "../plan/Nodes.ts"
 import * as Pages from "../plan/Pages.ts"
 import * as Subqueries from "../plan/Subqueries.ts"
 import * as TimeCasts from "../plan/TimeCasts.ts"
@@ -24,6 +23,7 @@ import * as UsedColumns from "../plan/UsedColumns.ts"
 import * as Refusal from "../Refusal.ts"
 import { keyOf } from "../text/Words.ts"
 import * as Collations from "./Collations.ts"
+import { Declarations } from "./Declarations.ts"
 import type { Listed } from "./Listed.ts"
 import * as Merged from "./Merged.ts"
 import * as NamedTimes from "./NamedTimes.ts"
@@ -85,8 +85,6 @@ export const refused = (refusal: Refusal.Refusal, reach?: Reach): Plan => ({
   refusal: reach?.refusal ?? refusal
 })
 
-const untrackedKinds: Readonly<Record<string, string>> = { m: "materialized view", f: "foreign table", S: "sequence" }
-
 const refusalOfNode = ({ "Node Type": type, "Relation Name": name }: Node): Refusal.Refusal | undefined => {
   if (type === "ModifyTable") return Refusal.make("writes")
   if (type === "LockRows") return Refusal.make("locks")
@@ -94,92 +92,92 @@ const refusalOfNode = ({ "Node Type": type, "Relation Name": name }: Node): Refu
   return type === "Custom Scan" ? Refusal.make("untracked", "rows by the scan of an extension") : undefined
 }
 
-export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: Explained): Plan => {
-  const { avoidsLookups, kinds, output, root, secured, text } = explained
-  const nodes = pathsOf(root)
-  let refusal = nodes.map(({ node }) => refusalOfNode(node)).find(Boolean) ?? reach.refusal
-  const unlisted = new Set<string>()
-  let ignored: string | undefined
+/**
+ * Whether an alias such as `t (a, b)` renames a scan's columns, so that the plan has the new names. Such an alias is
+ * among `calls`, the words before a parenthesis. The plan may add a number to it.
+ */
+const isRenamed = ({ Alias = "" }: Node, { calls }: Reach) =>
+  [Alias, Alias.replace(/_\d+$/, "")].some((alias) => calls.has(keyOf(alias)))
 
-  /**
-   * The user's `Table` objects for a relation, if possible only those that ignore no column which `isRead`. Those that
-   * ignore the most come first, to save invalidations. It also sets `refusal`, `unlisted` and `ignored`.
-   */
-  const declarationsOf = (relation: Relation | undefined, name: string, isRead: (column: string) => boolean) => {
-    const all = relation === undefined ? [] : listed.declarationsOf(relation)
-    const kind = untrackedKinds[relation?.kind ?? ""]
-    if (kind !== undefined) refusal ??= Refusal.make("untracked", `the ${kind} ${name}`)
-    else if (name.startsWith("pg_temp")) refusal ??= Refusal.make("untracked", `the temporary table ${name}`)
-    else if (all.length === 0) refusal ??= Refusal.make("unlisted", name)
-    if (all.length === 0) unlisted.add(name)
-    // For each declaration, an ignored column that is read. An ignored update changes `xmin` too.
-    const ignoredReads = all.map(
-      ({ ignoredColumns }) => ignoredColumns && (reach.words.has("xmin") ? "xmin" : ignoredColumns.find(isRead))
-    )
-    const complete = all.filter((_, at) => ignoredReads[at] === undefined)
-    if (complete.length === 0 && all[0] !== undefined) ignored ??= `${all[0].table}.${ignoredReads[0]}`
-    const rank = ({ ignoredColumns }: Table) => ignoredColumns?.length ?? -1
-    return (complete.length > 0 ? complete : all).toSorted((one, other) => rank(other) - rank(one))
-  }
-
-  // An alias such as `t (a, b)` renames columns, and the plan has the new names. Such an alias is among `reach.calls`,
-  // the words before a parenthesis. The plan may add a number to it.
-  const isRenamed = ({ Alias = "" }: Node) =>
-    [Alias, Alias.replace(/_\d+$/, "")].some((alias) => reach.calls.has(keyOf(alias)))
-  // From PostgreSQL 17 on, a plan prints each comparison with a subquery's rows, and so shows the columns in it.
+/**
+ * The scans of listed tables, each with its table's declarations, and with the columns that it reads if they are known.
+ */
+const scansOf = (catalog: Catalog, reach: Reach, { avoidsLookups, root }: Explained, declarations: Declarations) => {
   const { printsTests } = catalog.answer
   const [usedBy, readsAll] = [UsedColumns.make(root, reach, printsTests), ReadColumns.areUnknown(catalog, reach)]
-  // For each scan of a listed table: its declarations, and the columns that it reads, unless any may matter.
+  /** The columns that decide which of a scan's rows a `LIMIT` returns. `at` is the scan's position in the tree. */
+  const decidingOf = (scan: Scan, at: number) => {
+    const withoutOutputs = Pages.withoutOutputs(root, scan)
+    const sameScan = pathsOf(withoutOutputs)[at]
+    return (
+      sameScan && ReadColumns.of(scan.relation, UsedColumns.make(withoutOutputs, reach, printsTests)(sameScan), reach)
+    )
+  }
   const [scans, reads] = [new Map<Scan, ReadonlyArray<Table>>(), new Map<Scan, Scans.Reads>()]
-  for (const [at, { node, path }] of nodes.entries()) {
+  for (const [at, { node, path }] of pathsOf(root).entries()) {
     const { "Relation Name": name, Schema: schema = "" } = node
     if (name === undefined) continue
-    const relation = catalog.find(schema, name)
-    const used = usedBy({ node, path })
-    const tables = declarationsOf(relation, `${schema}.${name}`, (column) => isRenamed(node) || used.has(column))
+    const [relation, used, hasNewNames] = [catalog.find(schema, name), usedBy({ node, path }), isRenamed(node, reach)]
+    const tables = declarations.choose(relation, `${schema}.${name}`, (column) => hasNewNames || used.has(column))
     if (relation === undefined || tables.length === 0) continue
     const scan = { node, path, relation }
     scans.set(scan, tables)
-    if (readsAll || isRenamed(node)) continue
-    const all = ReadColumns.of(relation, used, reach)
-    // Under a `LIMIT`, also find the columns that decide which rows are returned: those used without the outputs.
-    const withoutOutputs = Pages.isPaged(scan) && !avoidsLookups ? Pages.withoutOutputs(root, scan) : undefined
-    const sameScan = withoutOutputs && pathsOf(withoutOutputs)[at]
-    const deciding =
-      withoutOutputs &&
-      sameScan &&
-      ReadColumns.of(relation, UsedColumns.make(withoutOutputs, reach, printsTests)(sameScan), reach)
-    reads.set(scan, { all, deciding: deciding?.id === all?.id ? undefined : deciding })
+    if (readsAll || hasNewNames) continue
+    const columns = ReadColumns.of(relation, used, reach)
+    // Only the outbox avoids lookups, and its tags do not tell columns apart.
+    const deciding = Pages.isPaged(scan) && !avoidsLookups ? decidingOf(scan, at) : undefined
+    reads.set(scan, { columns, deciding: deciding?.id === columns?.id ? undefined : deciding })
   }
+  return { scans, reads }
+}
+
+/** For each scan, the condition without which a row has no effect. It is empty if no equality can be trusted. */
+const conditionsOf = (
+  catalog: Catalog,
+  reach: Reach,
+  { avoidsLookups, root }: Explained,
+  scans: ReadonlyArray<Scan>,
+  scope: Scope
+): ReadonlyMap<Scan, Condition> => {
+  // The statement's placeholders are numbered from `$1001`. The plan's own values, from `$0`, must not look like them.
+  const hasAmbiguousNumbers = treeOf(root).some((node) => /\$\d{4}/.test(node["Subplan Name"] ?? ""))
+  // A plan does not show an operator's schema, so any `=` may be a user's, if one exists.
+  const trusted = catalog.answer.hasOwnEquality || hasAmbiguousNumbers ? [] : scans
+  const subqueries = avoidsLookups ? Subqueries.none : Subqueries.of(root, reach.words)
+  // A hidden read, as by a function, counts too. Assuming a union is safe, since it only drops conditions.
+  const mayHaveUnion = reach.words.has("union") || reach.hidden.size > 0
+  return new Map(trusted.map((scan) => [scan, Joins.conditionOf(scan, scope, subqueries, mayHaveUnion)]))
+}
+
+/** Whether and how a text may become the present time, as `'now'` does. */
+const timesOf = (catalog: Catalog, reach: Reach, { areTexts, root }: Explained, scans: ReadonlyArray<Scan>) => {
+  const textColumns = scans.flatMap(({ relation }) =>
+    Object.entries(relation.columns ?? {}).flatMap(([name, { kind }]) => (kind === "text" ? name : []))
+  )
+  const storedTime = TimeCasts.castsStoredText(root, new Set(textColumns)) ? TimeCasts.stored : undefined
+  const { hasLiteral, ...namedTimes } = NamedTimes.of(catalog, reach, root, areTexts)
+  return { time: reach.time ?? storedTime ?? (hasLiteral ? "a text such as 'now'" : undefined), namedTimes }
+}
+
+export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: Explained): Plan => {
+  const { avoidsLookups, kinds, output, root, secured, text } = explained
+  const nodes = treeOf(root)
+  const declarations = new Declarations(listed, reach)
+  const { reads, scans } = scansOf(catalog, reach, explained, declarations)
   const hidden = [...reach.hidden]
     .flatMap((relation) => catalog.familyOf(relation))
-    .flatMap((relation) => declarationsOf(relation, `${relation.schema}.${relation.name}`, () => true)[0]?.all ?? [])
+    .flatMap((table) => declarations.choose(table, `${table.schema}.${table.name}`, () => true)[0]?.all ?? [])
+  const omitted = Omitted.of(catalog, reach, text, nodes, secured)
 
-  const byAlias = new Map(
-    Array.from(scans.keys(), (scan) => [scan.node.Alias, isRenamed(scan.node) ? undefined : scan])
-  )
-  const tree = nodes.map(({ node }) => node)
-  const omitted = Omitted.of(catalog, reach, text, tree, secured)
-  // What is needed to read the plan's conditions. An equality may not be exact under a collation that calls different
-  // texts equal (`hasLooseTexts`), or if a printed cast hides a cast to a domain (`hasHiddenCasts`).
-  const scope = {
-    scanOf: (alias: string) => byAlias.get(alias),
+  const byAlias = new Map(scans.keys().map((scan) => [scan.node.Alias, isRenamed(scan.node, reach) ? undefined : scan]))
+  const hasRenamed = nodes.some((node) => isRenamed(node, reach))
+  const scope: Scope = {
+    scanOf: (alias) => byAlias.get(alias),
     kinds,
-    hasLooseTexts: Collations.mayBeLoose(catalog, reach, tree, { hasRenamed: tree.some(isRenamed), omitted }),
+    hasLooseTexts: Collations.mayBeLoose(catalog, reach, nodes, { hasRenamed, omitted }),
     hasHiddenCasts: reach.traits.has("converts")
   }
-  // No equality is trusted beside a user's `=`, since a plan does not show an operator's schema. Nor is it if the
-  // plan's own values reach `$1000`, and so look like placeholders.
-  const isEqualityExact =
-    !catalog.answer.hasOwnEquality && !nodes.some(({ node }) => /\$\d{4}/.test(node["Subplan Name"] ?? ""))
-  const subqueries = avoidsLookups ? Subqueries.none : Subqueries.of(root, reach.words)
-  const hasUnion = reach.words.has("union") || reach.hidden.size > 0
-  const conditions = new Map(
-    (isEqualityExact ? [...scans.keys()] : []).map((scan) => [
-      scan,
-      Joins.conditionOf(scan, scope, subqueries, hasUnion)
-    ])
-  )
+  const conditions = conditionsOf(catalog, reach, explained, [...scans.keys()], scope)
   const isRecorded = (column: Column) => listed.whereOf(scans.get(column.scan) ?? [], column) !== undefined
   const isSecured = ({ relation }: Scan) => secured.includes(relation.oid)
   // Describes each scan's rows by its equalities on columns that triggers record, and drops duplicates, as those of
@@ -187,33 +185,27 @@ export const make = (catalog: Catalog, listed: Listed, reach: Reach, explained: 
   const narrow = (output: ReadonlyArray<string>) =>
     Merged.of(Scans.of(scans, { avoidsLookups, conditions, isRecorded, isSecured, output, scope }, listed, reads))
 
-  const textColumns = [...scans.keys()].flatMap(({ relation }) =>
-    Object.entries(relation.columns ?? {}).flatMap(([name, { kind }]) => (kind === "text" ? name : []))
-  )
-  const storedTime = TimeCasts.castsStoredText(root, new Set(textColumns)) ? TimeCasts.stored : undefined
-  const { hasLiteral, ...namedTimes } = NamedTimes.of(catalog, reach, root, explained.areTexts)
-
-  // Unique indexes let the planner remove an outer join, and let a query with a limit count on one partner for each
-  // row.
+  // Unique indexes let the planner remove an outer join, and let a query with a limit count on one partner for a row.
   const constrained = ["left", "right", "full"].some((word) => reach.words.has(word)) ? [...reach.relations] : omitted
-
   return {
     narrowings: [narrow(output), narrow([])],
     columns: output.length,
-    hidden: Array.from(new Set(hidden), (all) => ({ ...all, cause: Causes.ofFunction })),
+    hidden: Array.from(new Set(hidden), (rows) => ({ ...rows, cause: Causes.ofFunction })),
     omitted: omitted.flatMap((relation) => listed.declarationsOf(relation)[0]?.all ?? []),
-    unlisted: [...unlisted],
+    unlisted: [...declarations.unlisted],
     definitions: [...new Set([...reach.definitions, ...constrained.map(({ name }) => constraintsOf(keyOf(name)))])],
-    time: reach.time ?? storedTime ?? (hasLiteral ? "a text such as 'now'" : undefined),
-    namedTimes,
+    ...timesOf(catalog, reach, explained, [...scans.keys()]),
     readsSettings: reach.words.has("current_setting"),
-    ignored,
-    refusal
+    ignored: declarations.ignored,
+    refusal: nodes.map(refusalOfNode).find(Boolean) ?? reach.refusal ?? declarations.refusal
   }
 }
 
 const wholeScansOf = ({ narrowings: [scans] }: Plan) => scans.filter(({ terms }) => terms === undefined).length
 
-/** Chooses between the plans of a statement and of its rewritten form. The second wins unless it narrows less. */
+/**
+ * Chooses between the plan of a statement, and that of an equivalent one which was written to show the comparisons with
+ * its subqueries. The second wins unless it narrows less.
+ */
 export const better = (first: Plan, second: Plan): Plan =>
   second.refusal === undefined && wholeScansOf(second) <= wholeScansOf(first) ? second : first

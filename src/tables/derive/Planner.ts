@@ -6,31 +6,27 @@
  *
  * A statement's **reach** is every table, view and function that it may use, even where the plan hides them, as inside
  * a function. Its **basis** is a hash of their definitions. After DDL, a plan is kept if its basis is unchanged.
- *
- * `EXPLAIN` runs on the statement's own pool (its `source`), inside the **plan function**: a PL/pgSQL function that the
- * migration installs, and that rolls back all that it does.
  */
+
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import { Lru } from "../../core/runtime/Lru.ts"
 import type { Catalog } from "../catalog/Catalog.ts"
-import * as CatalogVersion from "../catalog/CatalogVersion.ts"
 import * as Reach from "../catalog/Reach.ts"
 import * as RealTime from "../connection/RealTime.ts"
-import * as ColumnKinds from "../declare/ColumnKinds.ts"
 import * as Refusal from "../Refusal.ts"
 import * as SessionChanges from "../text/SessionChanges.ts"
-import * as Shape from "../text/Shape.ts"
+import type * as Shape from "../text/Shape.ts"
 import * as Tokens from "../text/Tokens.ts"
 import * as WriteDetection from "../text/WriteDetection.ts"
 import * as Basis from "./Basis.ts"
+import * as Explain from "./Explain.ts"
 import type { Listed } from "./Listed.ts"
 import * as NamedTimes from "./NamedTimes.ts"
 import * as Plan from "./Plan.ts"
 import * as PlanFunction from "./PlanFunction.ts"
 import type { Requests } from "./Requests.ts"
-import * as Roots from "./Roots.ts"
 import type { Statement } from "./Statement.ts"
 
 /** Only this package's tests change these limits. Times are in milliseconds. */
@@ -50,67 +46,6 @@ export const limits = {
   /** The longest normalized text that is planned, in characters. */
   length: 200_000
 }
-
-/**
- * The settings for `EXPLAIN`. Without indexes and hashes, a plan shows each condition at a scan or a join, and hardly
- * depends on the statistics. Without pruning, it has each partition whatever the parameters are. With little memory, it
- * hashes a subquery only if that has few rows. A self-join stays, since the index that makes it needless may be
- * dropped. Unknown settings are skipped.
- */
-const plannerSettings = `select concat(${Object.entries({
-  plan_cache_mode: "force_generic_plan",
-  constraint_exclusion: "off",
-  join_collapse_limit: "1",
-  work_mem: "64kB",
-  hash_mem_multiplier: "1",
-  enable_seqscan: "on",
-  enable_nestloop: "on",
-  ...Object.fromEntries(
-    "partition_pruning self_join_elimination indexscan indexonlyscan bitmapscan tidscan hashjoin mergejoin memoize"
-      .split(" ")
-      .map((name) => [`enable_${name}`, "off"])
-  )
-})
-  .map(
-    ([name, value]) =>
-      `case when current_setting('${name}', true) > '' then set_config('${name}', '${value}', true) end`
-  )
-  .join(", ")})`
-
-const [int4, unknownType] = [23, 705]
-
-/** An array with one value for each placeholder, of the type that it or its elements have. */
-const ofPlaceholders = (valueOf: (type: string) => string) =>
-  `array(select ${valueOf("coalesce((select typelem from pg_type where oid = type and typcategory = 'A'), type)")}
-    from pg_prepared_statements, unnest(parameter_types::oid[]) with ordinality as types (type, at)
-    where name = '${PlanFunction.prepared}' and at >= ${Shape.firstPlaceholder} order by at)`
-
-/**
- * A query for the facts that a plan does not print: the server and catalog version that have made it, the session's
- * `schemas`, the tables whose row security applies to its role (`secured`), and for each placeholder whether it is an
- * integer, a UUID or a text (`kinds`), and whether its type can never hold a time (`areTexts`).
- */
-const factsOf = ({
-  secured
-}: Catalog) => `select json_build_object('server', ${CatalogVersion.server}, 'version', ${CatalogVersion.version},
-  'schemas', current_schemas(true) || current_user,
-  'secured', array(select oid::bigint from pg_class where oid = any ('{${secured}}') and row_security_active(oid)),
-  'kinds', ${ofPlaceholders(ColumnKinds.ofType)}, 'areTexts', ${ofPlaceholders(NamedTimes.isTextType)})`
-
-/**
- * A query for the prefixes of the extensions' settings. They tell a setting such as `hnsw.ef_search`, which may change
- * any result, from the application's own `app.user`. A connection lists a library's settings only once it has loaded
- * the library, as planning does for the functions in use. So the names of extensions and access methods count too.
- */
-const extensionPrefixes = `select json_agg(lower(prefix)) from (select split_part(name, '.', 1) from pg_settings where name like '%.%'
-  union select extname::text from pg_extension union select amname::text from pg_am where ${CatalogVersion.isUserDefined()}) as found (prefix)`
-
-const [notNullViolation, checkViolation] = ["23502", "23514"]
-
-/** A query for a null of each parameter's type that even a `NOT NULL` domain accepts: an element of a null array. */
-const uncheckedNulls = `select string_agg(case typtype when 'd' then format('(null::%s)[1]', typarray::regtype) else 'null' end, ',' order by at)
-  from pg_prepared_statements, unnest(parameter_types::oid[]) with ordinality as types (type, at) join pg_type on oid = type
-  where name = '${PlanFunction.prepared}'`
 
 /**
  * The oids of the placeholders' types. A slot is the range of parameters that one placeholder of the shape stands for.
@@ -167,7 +102,7 @@ let lastPlannerId = 0
 /** Plans for one state of the catalog, and of the columns that the triggers record. */
 export class Planner {
   readonly catalog: Catalog
-  /** The tables that the user has given to the layer, whose triggers record their changes. */
+  /** The tables whose triggers record their changes. */
   readonly #listed: Listed
   /** Runs queries on the application's pools, and lets a caller stop waiting for them at a deadline. */
   readonly #requests: Requests
@@ -185,7 +120,7 @@ export class Planner {
       earlier === undefined ? new Lru(Infinity, limits.bytes, (key, { bytes }) => key.length + bytes) : earlier.#plans
   }
 
-  /** The plan of a statement. At the `deadline`, it is a refusal, and the planning goes on for later loads. */
+  /** The plan of a statement. At the `deadline`, it is a refusal, and the planning goes on for later callers. */
   planOf(statement: Statement, shape: Shape.Shape, deadline: number): Effect.Effect<Outcome> {
     if (shape.text.length > limits.length) return Effect.succeed(Plan.refused(Refusal.make("unplanned/long")))
     const types = typesOf(shape, statement)
@@ -217,66 +152,27 @@ export class Planner {
     return entry.planner === this.#id && until > RealTime.now()
   }
 
+  #cache(key: string, outcome: Outcome, lifetime = Infinity, basis?: Entry["basis"]): Outcome {
+    const bytes = 300 + bytesOf([outcome, basis])
+    this.#plans.set(key, { outcome, bytes, until: RealTime.now() + lifetime, planner: this.#id, basis })
+    return outcome
+  }
+
   /** Gives a refusal at once if the text suffices for that. Otherwise it forks the planning, which callers share. */
   #start(key: string, statement: Statement, shape: Shape.Shape, types: ReadonlyArray<number>): Entry["outcome"] {
-    const cache = (outcome: Outcome, lifetime = Infinity, basis?: Entry["basis"]) => {
-      const bytes = 300 + bytesOf([outcome, basis])
-      this.#plans.set(key, { outcome, bytes, until: RealTime.now() + lifetime, planner: this.#id, basis })
-      return outcome
-    }
     // The text is empty if the driver does not show it.
-    if (shape.text === "") return cache(Plan.refused(Refusal.make("unplanned/hidden")))
+    if (shape.text === "") return this.#cache(key, Plan.refused(Refusal.make("unplanned/hidden")))
     const [text = "", ...further] = Tokens.split(shape.text)
     if (!isQuery(text) || further.some((part) => Tokens.codeOf(part).trim() !== ""))
-      return cache(Plan.refused(Refusal.make("writes")))
-    // The migration has not run. A statement that locks rows is refused for that, since no migration would help it.
-    if (!this.catalog.answer.hasPlanFunction) {
-      const locks = /\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b/i.test(Tokens.codeOf(text))
-      const refusal = locks ? Refusal.make("locks") : Refusal.make("unmigrated", this.#requests.planFunction)
-      return cache(Plan.refused(refusal, Reach.of(this.catalog, text)))
-    }
-    // A key lookup is a further query that finds which rows a join has read. If each miss would have to run it, a plan
-    // uses it only for a table whose rows nothing else narrows down.
-    const avoidsLookups = this.#requests.looksUpEachLoad
-    // Before PostgreSQL 17, a plan may not print the comparison of an `IN` or `EXISTS` subquery (`printsTests`).
-    // `Roots.of` then also explains an equivalent statement that shows it, and `Plan.better` chooses between the plans.
-    const needsComparisons = !avoidsLookups && !this.catalog.answer.printsTests
-    const explained = Roots.of(text, needsComparisons, (some) => this.#explain(statement, some, types))
-    const prepare = (some: string) => this.#call(statement, some, types, [])
-    // A literal such as 'today' may be a time, so that the result changes without a write. `hasOnlyTexts` asks
-    // PostgreSQL whether all such literals are mere texts.
-    const planned = Effect.match(Effect.zip(explained, NamedTimes.hasOnlyTexts(text, prepare)), {
-      onFailure: ({ code, message }) => {
-        // Errors of syntax or access (42), unsupported features (0A) and data (22) do not pass by themselves.
-        const pause = /^(?:42|0A|22)/.test(code) ? limits.longPause : limits.shortPause
-        // The messages of data errors, `RAISE` and syntax errors may quote a value, so only their codes are shown.
-        const error = /^(?:22|P0|42601)/.test(code) ? `error ${code}` : message
-        return cache(Plan.refused(Refusal.make("unplanned", error), Reach.of(this.catalog, text)), pause)
-      },
-      onSuccess: ([{ facts, prefixes, roots }, hasOnlyTexts]) => {
-        for (const prefix of JSON.parse(prefixes ?? "[]")) statement.source.extensions?.add(prefix)
-        const { schemas, server, version, ...rest } = JSON.parse(facts)
-        // The pool leads to another server than the layer watches. The pause is short, since that may soon change, as
-        // after a failover.
-        if (server !== this.catalog.answer.server)
-          return cache(Plan.refused(Refusal.make("elsewhere")), limits.shortPause)
-        // The statement may call a function that this catalog lacks.
-        if (version !== this.catalog.answer.version) return cache(outdated, 0)
-        const reach = Reach.within(this.catalog, shape.text, schemas, types)
-        // `reach.time` says that the statement may depend on the time. If a literal such as 'today' has proved to be a
-        // mere text, the reach is computed again without counting it (`true`). There is no such proof if the statement
-        // calls a user's function (`callsCode`), which may cast the text unseen.
-        const areTexts = reach.time !== undefined && hasOnlyTexts && !NamedTimes.callsCode(this.catalog, reach)
-        const finalReach = areTexts ? Reach.within(this.catalog, shape.text, schemas, types, true) : reach
-        const made = roots
-          .map((root) => Plan.make(this.catalog, this.#listed, finalReach, { ...rest, ...root, text, avoidsLookups }))
-          .reduce(Plan.better)
-        const ttl = reach.mayFoldSettings ? limits.foldedLife : Infinity
-        return cache(made, ttl, made.refusal === undefined ? { hash: this.#basisOf(reach), schemas } : undefined)
-      }
+      return this.#cache(key, Plan.refused(Refusal.make("writes")))
+    if (!this.catalog.answer.hasPlanFunction) return this.#cache(key, this.#refusalWithoutMigration(text))
+
+    const planned = Effect.match(Explain.of(this.catalog, this.#requests, statement, text, types), {
+      onFailure: (failure) => this.#onFailure(key, text, failure),
+      onSuccess: (answer) => this.#onAnswer(key, answer, statement, shape, types)
     })
     const guarded = Effect.catchDefect(planned, (defect) =>
-      Effect.succeed(cache(Plan.refused(Refusal.make("unplanned", String(defect))), limits.longPause))
+      Effect.succeed(this.#cache(key, Plan.refused(Refusal.make("unplanned", String(defect))), limits.longPause))
     )
     const fiber = this.#requests.start(statement.source, guarded)
     // No fiber is started while too many earlier queries on this pool are overdue.
@@ -286,35 +182,47 @@ export class Planner {
     return fiber
   }
 
-  /**
-   * Has the plan function prepare a text and run some queries. A shape's placeholders begin at `$1001`, to differ from
-   * a plan's own `$0`, `$1` and so on, so dummy types fill the lower numbers.
-   */
-  #call({ settings, source }: Statement, text: string, oids: ReadonlyArray<number>, queries: ReadonlyArray<string>) {
-    const types = [...Array<number>(Shape.firstPlaceholder - 1).fill(int4), ...oids.map((type) => type || unknownType)]
-    return PlanFunction.call(this.#requests.planFunction, source, { settings, statement: { text, types }, queries })
+  /** A statement that locks rows is refused for that, since no migration would help it. */
+  #refusalWithoutMigration(text: string): Plan.Plan {
+    const locks = /\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b/i.test(Tokens.codeOf(text))
+    const refusal = locks ? Refusal.make("locks") : Refusal.make("unmigrated", this.#requests.planFunction)
+    return Plan.refused(refusal, Reach.of(this.catalog, text))
   }
 
-  /**
-   * Explains a text with null for each parameter, since a generic plan ignores the values. If a domain's constraint
-   * rejects a null, it tries again with `uncheckedNulls`.
-   */
-  #explain(statement: Statement, text: string, types: ReadonlyArray<number>) {
-    const call = (...queries: ReadonlyArray<string>) => this.#call(statement, text, types, queries)
-    const explain = (values: string) => {
-      const plan = `explain (verbose, costs off, format json) execute ${PlanFunction.prepared} (${values})`
-      return call(factsOf(this.catalog), plannerSettings, plan, extensionPrefixes)
-    }
-    return explain(
-      Array(Shape.firstPlaceholder - 1 + types.length)
-        .fill("null")
-        .join()
-    ).pipe(
-      Effect.catchIf(
-        ({ code }) => code === notNullViolation || code === checkViolation,
-        () => Effect.flatMap(call(uncheckedNulls), ([values = ""]) => explain(values))
-      ),
-      Effect.map(([facts = "", , plan = "", prefixes]) => ({ facts, plan, prefixes }))
-    )
+  #onFailure(key: string, text: string, { code, message }: PlanFunction.Failure): Outcome {
+    // Errors of syntax or access (42), unsupported features (0A) and data (22) do not pass by themselves.
+    const pause = /^(?:42|0A|22)/.test(code) ? limits.longPause : limits.shortPause
+    // The messages of data errors, `RAISE` and syntax errors may quote a value, so only their codes are shown.
+    const error = /^(?:22|P0|42601)/.test(code) ? `error ${code}` : message
+    return this.#cache(key, Plan.refused(Refusal.make("unplanned", error), Reach.of(this.catalog, text)), pause)
+  }
+
+  #onAnswer(
+    key: string,
+    answer: Explain.Answer,
+    { source }: Statement,
+    shape: Shape.Shape,
+    types: ReadonlyArray<number>
+  ) {
+    const { catalog } = this
+    for (const prefix of answer.extensionPrefixes) source.extensions?.add(prefix)
+    const { areTexts, kinds, schemas, secured, server, version } = answer.facts
+    // The pool leads to another server than the catalog's. The pause is short, since a failover may soon change that.
+    if (server !== catalog.answer.server)
+      return this.#cache(key, Plan.refused(Refusal.make("elsewhere")), limits.shortPause)
+    // The statement may call a function that this catalog lacks.
+    if (version !== catalog.answer.version) return this.#cache(key, outdated, 0)
+
+    const reach = Reach.within(catalog, shape.text, schemas, types)
+    // A reach takes a literal such as 'today' for the present time. If that has proved to be a mere text, the reach is
+    // computed again. There is no proof if the statement calls a user's function, which may cast the text unseen.
+    const hasNoTimeLiteral = reach.time !== undefined && answer.hasOnlyTexts && !NamedTimes.callsCode(catalog, reach)
+    const finalReach = hasNoTimeLiteral ? Reach.within(catalog, shape.text, schemas, types, hasNoTimeLiteral) : reach
+    const common = { areTexts, kinds, secured, text: answer.text, avoidsLookups: this.#requests.looksUpEachLoad }
+    const plan = answer.roots
+      .map(({ output, root }) => Plan.make(catalog, this.#listed, finalReach, { ...common, output, root }))
+      .reduce(Plan.better)
+    const basis = plan.refusal === undefined ? { hash: this.#basisOf(reach), schemas } : undefined
+    return this.#cache(key, plan, reach.mayFoldSettings ? limits.foldedLife : Infinity, basis)
   }
 }

@@ -1,9 +1,13 @@
 /**
  * A template for the rows that each scan of a plan depends on, such as "the todos where `org` is the first parameter".
- * `of` makes it once for a plan, and `rowsOf` fills it with the values of each run. A value may be **looked up**: read
- * from another scan's rows by a further query, the key lookup. A scan is **narrowed** if equalities describe its rows,
- * so that a write to other rows leaves the cached result alone. A **page** is the rows under a `LIMIT`. The template
- * has no nodes of the plan, since the cache's entries may hold it.
+ * `of` makes it once for a plan, and `rowsOf` fills it with the values of each run. A scan is **narrowed** if
+ * equalities describe its rows, so that a write to other rows leaves the cached result alone. A value may be **looked
+ * up**: read from another scan's rows by a further query, the key lookup.
+ *
+ * The template's `Scan`, `Term` and `Equality` are copies of those in `Nodes` and `Terms` without the plan's nodes,
+ * since the cache's entries may hold them. The result, `Rows`, describes some rows of a table: `also` has further
+ * equalities that they all match, `reads` the columns whose updates count, and `cause` explains their breadth to a
+ * user.
  */
 import type { Plain } from "../declare/ColumnKinds.ts"
 import { maxWhereValues, noneOf, type Rows, type Table } from "../declare/DeclaredTable.ts"
@@ -54,17 +58,17 @@ export interface Scan {
   /** The equalities of all its terms. */
   readonly equalities: ReadonlyArray<Equality>
   /** Whether only a key lookup can tell its rows. */
-  readonly isJoined: boolean
-  /** Whether an index gives its rows in the order of a page, so that the statement reads only the first ones. */
+  readonly needsLookup: boolean
+  /** Whether an index gives its rows in the order of a `LIMIT`, so that the statement reads only the first ones. */
   readonly isPaged: boolean
 }
 
 /** The `values` of each equality in one run of a statement. The looked-up ones are not among them. */
 export type KnownValues = ReadonlyMap<Equality, ColumnValues>
 
-/** The columns that a scan reads: all of them, and those that decide which rows are on its page, if they are fewer. */
+/** The columns that a scan reads: all of them, and those that decide which rows a `LIMIT` returns, if fewer. */
 export interface Reads {
-  readonly all: Rows["reads"]
+  readonly columns: Rows["reads"]
   readonly deciding?: Rows["reads"]
 }
 
@@ -104,7 +108,7 @@ export const of = (
         indexPrefix: indexPaths[at]?.[0]?.equalities.map(equalityOf) ?? []
       })),
       equalities: [...equalities.values()],
-      isJoined: equalities.keys().some(Terms.isLookedUp),
+      needsLookup: equalities.keys().some(Terms.isLookedUp),
       isPaged: indexPaths.length === 1 && indexPaths.flat().some(({ order }) => order && Pages.isOrderedBy(scan, order))
     }
   }
@@ -112,21 +116,30 @@ export const of = (
   for (const scan of new Set([...narrowing.keys(), ...declared.keys()])) {
     const [[table] = [], terms, condition] = [declared.get(scan), narrowing.get(scan), options.conditions.get(scan)]
     if (table === undefined) continue
-    const { all, deciding } = reads.get(scan) ?? {}
-    // A column that is only returned matters only in the page's own rows. So a broad scan is split in two: the page's
-    // rows, which the result names without a key lookup, with all columns; and the others, with the `deciding` ones.
-    const isBroad = deciding !== undefined && (terms?.flat().some(Terms.isLookedUp) ?? true)
-    // The equality that names the page's rows by a column of the result, such as `id` in the returned ids.
-    const shown =
-      isBroad && condition
+    const { columns, deciding } = reads.get(scan) ?? {}
+    // Take `select id, body from posts order by score limit 20`. A change of `score` matters in any row, but one of
+    // `body` only in the page: the 20 returned rows. So a scan that is not narrowed, or only by a lookup, is split in
+    // two: the rows whose `id` is in the result, with all its columns, and all its rows, with the `deciding` ones.
+    const maySplit = deciding !== undefined && (terms?.flat().some(Terms.isLookedUp) ?? true)
+    const ofPage =
+      maySplit && condition
         ? Pages.equalityFromResult(scan, condition, options.output, options.scope, options.isRecorded)
         : undefined
-    if (shown !== undefined) pages.push(make(scan, { ...table.all, reads: all, cause: Causes.ofValues }, [[shown]]))
+    if (ofPage !== undefined)
+      pages.push(make(scan, { ...table.all, reads: columns, cause: Causes.ofValues }, [[ofPage]]))
+    // A scan with terms depends on its whole table only in a run whose values are unusable.
     const cause = terms === undefined ? Causes.of(scan, options, narrowing) : Causes.ofValues
-    made.set(scan, make(scan, { ...table.all, reads: shown === undefined ? all : deciding, cause }, terms))
+    made.set(scan, make(scan, { ...table.all, reads: ofPage === undefined ? columns : deciding, cause }, terms))
   }
   return [...made.values(), ...pages]
 }
+
+/** For each scan from which others look keys up, the columns that have those keys. */
+export const keyColumnsOf = (scans: ReadonlyArray<Scan>): ReadonlyMap<Scan, ReadonlyArray<LookedUp>> =>
+  Map.groupBy(
+    scans.flatMap(({ equalities }) => equalities.flatMap(({ lookedUp }) => lookedUp)),
+    ({ scan }) => scan
+  )
 
 /** The values of the equalities that need no key lookup. All others are unknown. */
 export const withoutLookup =
@@ -135,36 +148,39 @@ export const withoutLookup =
     equality.lookedUp.length === 0 ? known.get(equality) : undefined
 
 /**
+ * Why an equality narrows nothing in this run. The lookup is blamed, unless its own cause is just `ofValues`, unusable
+ * values. Such a value may be a null under `NOT IN`, which has a more telling text.
+ */
+const causeOf = ({ lookedUp, nullMatchesAll }: Equality, whole: Rows, causeOfLookup: string | undefined) => {
+  if (lookedUp.length > 0 && causeOfLookup !== Causes.ofValues) return causeOfLookup
+  return nullMatchesAll ? Causes.ofNull : whole.cause
+}
+
+/**
  * The rows of a scan, by the equalities whose values `valuesOf` knows. If a term has none, they are the whole table.
- * `cause` says why a key lookup has given no values.
+ * `causeOfLookup` says why a key lookup may have given no values.
  */
 export const rowsOf = (
   { terms, whole }: Scan,
   valuesOf: (equality: Equality) => ColumnValues,
-  cause?: string
+  causeOfLookup?: string
 ): ReadonlyArray<Rows> => {
   if (terms === undefined) return [whole]
   const all: Array<Rows> = []
   for (const term of terms) {
     const matched: Array<Rows> = []
-    let [isEmpty, causeOfWidening]: [boolean, string | undefined] = [false, undefined]
+    let [isEmpty, cause]: [boolean, string | undefined] = [false, undefined]
     for (const equality of term.all) {
       const texts = valuesOf(equality)
       isEmpty ||= texts?.length === 0
       const rows = texts && texts.length <= maxWhereValues ? equality.where?.(texts) : undefined
       if (rows !== undefined) matched.push(rows)
-      else
-        causeOfWidening ??=
-          equality.lookedUp.length > 0 && cause !== Causes.ofValues
-            ? cause
-            : equality.nullMatchesAll
-              ? Causes.ofNull
-              : whole.cause
+      else cause ??= causeOf(equality, whole, causeOfLookup)
     }
     if (isEmpty) continue
     const [main, ...also] = matched
-    if (main === undefined) return [{ ...whole, cause: causeOfWidening }]
-    all.push({ ...main, reads: whole.reads, also: also.length > 0 ? also : undefined, cause: causeOfWidening })
+    if (main === undefined) return [{ ...whole, cause }]
+    all.push({ ...main, reads: whole.reads, also: also.length > 0 ? also : undefined, cause })
   }
   // A scan that can match no row still reads its table, whose triggers must work.
   return all.length === 0 ? [{ ...noneOf(whole), cause: undefined }] : all

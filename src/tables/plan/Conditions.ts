@@ -5,7 +5,8 @@
  *
  * A **scan** is a node of the plan that reads a table. The statement's placeholders begin at `$1001`, and a `slot` is a
  * placeholder's index from 0. The **origins** of a column of a union or subquery are the expressions that may give its
- * values: in `(select a from x union all select b from y) as u`, those of `u.a` are `x.a` and `y.b`.
+ * values: in `(select a from x union all select b from y) as u`, those of `u.a` are `x.a` and `y.b`. For a subquery, a
+ * plan does not say which output a name stands for, so all its outputs count.
  */
 import type { Plain } from "../declare/ColumnKinds.ts"
 import { firstPlaceholder } from "../text/Shape.ts"
@@ -41,7 +42,7 @@ export interface Scope {
   readonly kinds: ReadonlyArray<Plain | null>
   /** Whether texts may be compared under a collation that calls different ones equal. */
   readonly hasLooseTexts: boolean
-  /** Whether a printed cast may hide a cast to a domain, which may change the value. */
+  /** Whether a cast to a domain, which may change the value, may be hidden: `$1::text::zip` prints as `($1)::text`. */
   readonly hasHiddenCasts: boolean
   /** What to parse in place of a test of a subquery: `(a.x = b.y)` for `(a.x = (InitPlan 1).col1)`, for example. */
   readonly implied?: ReadonlyMap<string, string>
@@ -112,7 +113,10 @@ const parameterOf = (text: string, cast: Plain | undefined, isArray: boolean, { 
   return kind !== undefined && (cast !== "text" || kind === "text") ? { _tag: "Parameter", slot, isArray } : undefined
 }
 
-/** Parses a parameter, a setting, a constant or a column. `outerCast` is the cast of the array around it. */
+/**
+ * Parses a parameter, a setting, a constant or a column. `outerCast` is the cast of the array around it. Under that,
+ * only a parameter without a cast of its own is understood, since only that is checked for a changed spelling.
+ */
 const operandOf = (expression: string, scope: Scope, outerCast?: Plain): Operand | undefined => {
   const [text, ownCast] = uncast(expression, scope)
   if (ownCast !== undefined && outerCast !== undefined) return undefined
@@ -127,6 +131,9 @@ const operandOf = (expression: string, scope: Scope, outerCast?: Plain): Operand
   return column && { _tag: "Column", column }
 }
 
+/** One operand that is not understood (undefined) makes its whole equality count as true. */
+const notUnderstood = [undefined]
+
 /** The operands of `= ANY (array)`. */
 const membersOf = (array: string, scope: Scope): ReadonlyArray<Operand | undefined> => {
   const [text, cast] = uncast(array, scope)
@@ -137,8 +144,20 @@ const membersOf = (array: string, scope: Scope): ReadonlyArray<Operand | undefin
 }
 
 /**
+ * Whether an origin, which is no usable column of this `kind`, is taken to have another type. If a UUID is compared
+ * with `page.id`, and `page` is `(select id, title, 1 from posts)`, that holds for the text `posts.title` and for `1`.
+ */
+const hasOtherType = (origin: string, kind: Plain, scope: Scope): boolean => {
+  const [alias = "", name = ""] = namesOf(origin)
+  const relation = scope.scanOf(alias)?.relation
+  if (relation === undefined) return /^\d+$/.test(origin) && kind !== "integer"
+  const isString = relation.strings?.includes(name) || relation.columns?.[name]?.kind === "text"
+  return relation.names?.includes(name) === true && !(kind === "text" && isString)
+}
+
+/**
  * The operands for the `expression` that a column is compared with: the expression itself or, if it has origins, one
- * operand for each of them. Undefined is "not understood". `isCast` says that the compared column is under a cast.
+ * operand for each of them. `isCast` says that the compared column is under a cast.
  */
 const operandsOf = (
   expression: string,
@@ -152,21 +171,14 @@ const operandsOf = (
   const operands = origins.flatMap((origin): ReadonlyArray<Operand | undefined> => {
     // A null equals nothing, so it adds no rows.
     if (/^NULL::[\w ."]+$/.test(origin)) return []
-    const [alias = "", name = ""] = namesOf(origin)
-    const [relation, column] = [scope.scanOf(alias)?.relation, alias === "" ? undefined : columnOf(origin, scope)]
+    const [alias = ""] = namesOf(origin)
+    const column = alias === "" ? undefined : columnOf(origin, scope)
     if (column?.kind === kind) return [{ _tag: "Column", column, isOrigin: true }]
-    // A plan does not say which output of a subquery a name stands for, so all outputs are among the origins. `isOther`
-    // finds those of another type than the compared column: a number, or a table's column. `names` has all columns of a
-    // table, and `strings` those of any string type, which a text may be compared with.
-    const isText = relation?.strings?.includes(name) || relation?.columns?.[name]?.kind === "text"
-    const isOther =
-      relation === undefined
-        ? /^\d+$/.test(origin) && kind !== "integer"
-        : relation.names?.includes(name) && (kind !== "text" || !isText)
-    // Such an origin cannot be the output that is meant, unless either side is cast, so it is skipped.
-    return isOther && !isCast && cast === undefined ? [] : [undefined]
+    // An origin of another type cannot be the output that is meant, unless either side is cast, so it is skipped.
+    const isOther = hasOtherType(origin, kind, scope)
+    return isOther && !isCast && cast === undefined ? [] : notUnderstood
   })
-  return operands.length === 0 ? [undefined] : operands
+  return operands.length === 0 ? notUnderstood : operands
 }
 
 /** Parses `left = right` as a condition on the column `left`. Either side may be one, so `parse` tries both ways. */

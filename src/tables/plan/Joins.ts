@@ -25,24 +25,27 @@ const filteredSides: Readonly<Record<string, ReadonlyArray<string | undefined>>>
   Right: ["Outer"]
 }
 
-/** Whether a subquery above the scan may serve each branch of this union. The plan prints it once, for the first. */
+/** Whether the scan is in a subquery below this union, which may serve each branch but is printed only once. */
 const sharesSubquery = ({ path }: Scan, union: Node) =>
   path.slice(path.indexOf(union)).some((node) => sideOf(node) === "SubPlan")
 
 /**
- * Whether an operand, to which a column of `scan` is compared, means what the plan prints. For the columns of a union,
- * a plan prints only the first branch's names, although the values may come from any branch.
+ * Whether an operand, to which a column of `scan` is compared, means what the plan prints. `isUnion` matches the node
+ * that combines the branches of a `UNION`, or the partitions of a table. A plan prints only the first branch's names:
+ *
+ * - For `t join (select x from a union all select y from b) as u on t.id = u.x`, it prints `t.id = a.x`, although the
+ *   values may come from `b` too. So a column counts only if `t` is inside the same union, or if it `isOrigin`: the
+ *   parser has traced it to one branch, and has given each other branch an operand of its own.
+ * - If the first branch is `select $1 as x`, a subquery's condition `t.id = u.x` may print as `t.id = $1`. Partitions
+ *   have only columns, so that needs a real `UNION`.
  */
-const isReliable = (operand: Conditions.Operand, scan: Scan, hasUnion: boolean): boolean => {
-  // A branch of `UNION` may have a parameter where the others have a column. A partition cannot.
+const isReliable = (operand: Conditions.Operand, scan: Scan, mayHaveUnion: boolean): boolean => {
   if (operand._tag === "Parameter")
-    return !hasUnion || !scan.path.some((node) => isUnion(node) && sharesSubquery(scan, node))
+    return !mayHaveUnion || !scan.path.some((node) => isUnion(node) && sharesSubquery(scan, node))
   if (operand._tag !== "Column") return true
   const source = operand.column.scan
-  // An operand that `isOrigin` was traced to one branch of a union, and each other branch has an operand of its own. So
-  // only the unions that also contain `scan` matter for it.
-  const unions = source.path.filter((node) => isUnion(node) && (!operand.isOrigin || scan.path.includes(node)))
-  return source !== scan && unions.every((union) => scan.path.includes(union) && !sharesSubquery(scan, union))
+  const isSafe = (union: Node) => (scan.path.includes(union) ? !sharesSubquery(scan, union) : operand.isOrigin === true)
+  return source !== scan && source.path.filter(isUnion).every(isSafe)
 }
 
 /** The columns by which a node groups rows. A plan does not print those of `DISTINCT`, but it may have only one. */
@@ -60,29 +63,36 @@ const mayBeNulled = ({ path }: Scan) =>
   })
 
 /**
- * Walks from the scan to the root, and collects its conditions. `hasUnion` says that the statement may have a `UNION`.
- *
- * A subquery's **test** is the comparison with its rows, as in `org in (select …)`. `tests` has each test by the
- * subquery's top node, and `implied` has the conditions that follow from a test. `paths` says where each alias stands
- * in the plan.
+ * Whether an equality of a subquery's **test**, the comparison with its rows as in `org in (select …)`, can be trusted.
+ * It cannot if its values come from a union. With `nullMatchesAll`, as under `NOT IN`, a null on either side makes any
+ * row count, so it cannot either if the plan itself may make that null.
+ */
+const isTestReliable = ({ column, operands }: Conditions.Equals, nullMatchesAll: boolean): boolean => {
+  const sources = operands.flatMap((operand) => (operand._tag === "Column" ? operand.column.scan : []))
+  if (sources.some(({ path }) => path.some(isUnion))) return false
+  return !(nullMatchesAll && [column.scan, ...sources].some(mayBeNulled))
+}
+
+/**
+ * Walks from the scan to the root, and collects its conditions. `tests` has each subquery's test by its top node, and
+ * `implied` the conditions that follow from a test. `paths` says where each alias stands in the plan.
  */
 export const conditionOf = (
   scan: Scan,
   scope: Conditions.Scope,
   { implied, paths, tests }: Subqueries,
-  hasUnion: boolean
+  mayHaveUnion: boolean
 ): Conditions.Condition => {
   const parts: Array<Conditions.Condition> = []
   // For a column of a union or a subquery, this gives the expressions that its values may come from.
   const originsOf = (text: string) => Origins.of(text, scan.path, paths)
-  // Parses printed conditions, and adds their reliable equalities on this scan's columns that pass `test`.
-  const add = (texts: ReadonlyArray<string | undefined>, test: (equals: Conditions.Equals) => boolean) => {
-    const isUsable = (equals: Conditions.Equals) =>
-      equals.column.scan === scan && equals.operands.every((one) => isReliable(one, scan, hasUnion)) && test(equals)
+  const isUsable = ({ column, operands }: Conditions.Equals) =>
+    column.scan === scan && operands.every((one) => isReliable(one, scan, mayHaveUnion))
+  const add = (texts: ReadonlyArray<string | undefined>, isKept: (equals: Conditions.Equals) => boolean) => {
     for (const text of texts)
-      parts.push(Conditions.keep(Conditions.parse(text, { ...scope, implied, originsOf }), isUsable))
+      parts.push(Conditions.keep(Conditions.parse(text, { ...scope, implied, originsOf }), isKept))
   }
-  add([scan.node.Filter, scan.node["Index Cond"]], () => true)
+  add([scan.node.Filter, scan.node["Index Cond"]], isUsable)
 
   // Above a grouping, only the columns of its key tell which rows went in.
   const groupKeys: Array<ReadonlyArray<string>> = []
@@ -90,15 +100,11 @@ export const conditionOf = (
   let below = scan.node
   for (const node of scan.path.toReversed().slice(1)) {
     const side = sideOf(below)
-    // If `below` is the top of a subquery, its test limits the scan's rows too. With `nullMatchesAll`, as under `NOT
-    // IN`, a null on either side makes any row count. Such a test is useless if the plan itself may make the null.
+    // If `below` is the top of a subquery, its test limits the scan's rows too.
     const { nullMatchesAll = false, text } = tests.get(below) ?? {}
     for (const equals of Conditions.conjunctsOf(Conditions.parse(text, scope))) {
-      const { column, operands } = equals
-      const sources = operands.flatMap((operand) => (operand._tag === "Column" ? operand.column.scan : []))
-      if (column.scan !== scan || !isGroupedBy(column) || sources.some(({ path }) => path.some(isUnion))) continue
-      if (nullMatchesAll && [scan, ...sources].some(mayBeNulled)) continue
-      if (operands.every((one) => isReliable(one, scan, hasUnion))) parts.push({ ...equals, nullMatchesAll })
+      if (isUsable(equals) && isGroupedBy(equals.column) && isTestReliable(equals, nullMatchesAll))
+        parts.push({ ...equals, nullMatchesAll })
     }
     if (side !== "Outer" && side !== "Inner") break
     const key = groupKeyOf(node)
@@ -108,7 +114,7 @@ export const conditionOf = (
       add(
         [node["Join Filter"], node["Hash Cond"], node["Merge Cond"]],
         // An outer join below may have made the null, for the lack of a row.
-        ({ column, operands }) => isGroupedBy(column) && !operands.some(Conditions.isNull)
+        (equals) => isUsable(equals) && isGroupedBy(equals.column) && !equals.operands.some(Conditions.isNull)
       )
     }
     below = node

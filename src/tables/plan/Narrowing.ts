@@ -21,6 +21,7 @@ export type Narrowing = ReadonlyMap<Scan, ReadonlyArray<Term>>
 export interface Options {
   /** For each scan, the condition without which a row has no effect. */
   readonly conditions: ReadonlyMap<Scan, Conditions.Condition>
+  /** What is needed to parse the conditions of this plan, such as the scan of each alias. */
   readonly scope: Conditions.Scope
   /** The expressions of the result's columns. It is empty if their values are not at hand. */
   readonly output: ReadonlyArray<string>
@@ -46,6 +47,19 @@ const conjunctionOf = (lists: ReadonlyArray<ReadonlyArray<Term>>): ReadonlyArray
   return terms.map((term) => term.toSorted(Estimates.bySelectivity))
 }
 
+/**
+ * The values that some terms allow in a column, if each has an equality on it. A null is dropped, since it joins no
+ * row, unless the join has `nullMatchesAll`: it then holds if either side is null, as under `NOT IN`. Such a join
+ * cannot use an equality of the same sort, whose rows may have a null that its values do not list.
+ */
+const valuesNamedBy = (terms: ReadonlyArray<Term>, { name }: Column, nullMatchesAll: boolean) => {
+  const equalities = terms.map((term) => term.find(({ column }) => column.name === name))
+  if (!equalities.every((one) => one !== undefined)) return undefined
+  const values = equalities.flatMap((one) => one.values)
+  if (!nullMatchesAll) return values.filter((value) => !Conditions.isNull(value))
+  return equalities.some((one) => one.nullMatchesAll) ? undefined : values
+}
+
 /** Narrows the scans, the most selective first. `Estimates.shareOf` is the fraction of a table that terms match. */
 export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, scope }: Options): Narrowing => {
   const narrowed = new Map<Scan, ReadonlyArray<Term>>()
@@ -55,37 +69,39 @@ export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, s
     outputOnly
       .getOrInsertComputed(source, () => Pages.outputOnlyBranches(source, scope))
       .some((branch) => target.path.includes(branch))
-  /** Whether an index finds a term's rows, so that a key lookup over them is cheap. */
+  /**
+   * Whether an index finds a term's rows, so that a key lookup over them is cheap. A caller who `avoidsLookups` matches
+   * only a term's first equality, so there the index must be on that one.
+   */
   const canLookUp = (term: Term) =>
     avoidsLookups ? term[0]?.column.isIndexed === true : Estimates.indexPathsOf(term).length > 0
 
   /**
-   * The values that `operand` can have in the equality `target = operand`, or undefined if they cannot be known. The
-   * operand is an input of the statement, or a column of a joined scan. With `nullMatchesAll`, the equality also holds
-   * if either side is null.
+   * The values that `operand` can have in the equality `target = operand`, or undefined if they cannot be known. An
+   * input of the statement stands for itself. For `users.id = todos.author`, the authors come from the first of these:
+   *
+   * 1. The result, if it has that column and `users` only adds columns, as in `select author, name from todos left join
+   *    users`.
+   * 2. The terms of `todos`, if they name the authors, as `where todos.author = $1` does.
+   * 3. A key lookup over those terms, as for `where todos.org = $1`.
    */
   const valuesOf = (
     operand: Conditions.Operand,
-    { column: target, nullMatchesAll }: Conditions.Equals
+    { column: target, nullMatchesAll = false }: Conditions.Equals
   ): ReadonlyArray<Value> | undefined => {
     if (operand._tag !== "Column") return [operand]
     const { column } = operand
+    // Equal values have equal texts only if both are integers, UUIDs or texts.
     if (column.kind !== target.kind) return undefined
     const at = output.indexOf(column.text)
-    // If the result shows the joined column, and the target cannot affect which rows it has, the result has the keys.
     if (at >= 0 && onlyAddsColumns(target.scan, column.scan)) return [{ _tag: "Output", at }]
+    // The joined scan must be narrowed first. Its terms may come from the result, and so cover only the returned rows.
+    // Those suffice for the target too: if it could affect which rows are returned, so could the joined scan through
+    // it.
     const terms = narrowed.get(column.scan)
-    // The joined scan must be narrowed first. Its terms may come from the result's values, if it only adds columns.
-    // That is safe, because the target then only adds columns too: otherwise the joined scan would affect, through the
-    // target, which rows are returned.
     if (terms === undefined) return undefined
-    // If the joined scan is narrowed by the join's own column, its values carry over without a key lookup.
-    const onJoinColumn = terms.map((term) => term.find((one) => one.column.name === column.name))
-    if (onJoinColumn.every((one) => one !== undefined)) {
-      const values = onJoinColumn.flatMap((one) => one.values)
-      if (!nullMatchesAll) return values.filter((value) => !Conditions.isNull(value))
-      if (!onJoinColumn.some((one) => one.nullMatchesAll)) return values
-    }
+    const named = valuesNamedBy(terms, column, nullMatchesAll)
+    if (named !== undefined) return named
     if (!terms.every(canLookUp) || isSecured(column.scan)) return undefined
     return [{ _tag: "LookedUp", column, count: Estimates.rowsOf(terms) }]
   }

@@ -7,9 +7,11 @@
  * a user can change which 20 posts are returned. So of all users, the result depends only on the authors of those 20.
  * If the result has the column `author`, their ids can be read from it, without a further query.
  *
- * A **scan** is a node that reads a table, and its `path` leads from the plan's root down to it. An `Equality`
+ * A **scan** is a node that reads a table, and its `path` leads from the plan's root down to it. A node's **side** is
+ * its `Parent Relationship`: `Outer` for a first or only input, and `Inner` for a join's second. An `Equality`
  * describes the rows in which a column has one of some values. Its value `Output` stands for all values in the result's
- * column number `at`. `output` has the plan's expressions for the result's columns.
+ * column number `at`. `output` has the plan's expressions for the result's columns, and a `Scope` resolves their
+ * aliases.
  */
 import * as Conditions from "./Conditions.ts"
 import { type Column, childOf, isUnion, type Node, patternOf, type Scan, sideOf, textsOf, treeOf } from "./Nodes.ts"
@@ -19,8 +21,10 @@ import type { Equality } from "./Terms.ts"
 const passesRowsThrough = ({ node: leaf, path }: Scan) =>
   path.every((node, at) => {
     const [side, type] = [sideOf(node), node["Node Type"]]
-    if (at > 0 && side !== "Outer" && !(side === "Inner" && path[at - 1]?.["Join Type"] === "Inner")) return false
-    // On the inner side, a limit may depend on the outer row.
+    const isFirstInput = at === 0 || side === "Outer"
+    const isInnerJoined = side === "Inner" && path[at - 1]?.["Join Type"] === "Inner"
+    if (!isFirstInput && !isInnerJoined) return false
+    // In a join's second input, a limit may depend on the row of the first.
     if (type === "Limit") return path.slice(0, at + 1).every((above) => sideOf(above) !== "Inner")
     return node === leaf || /^(?:Sort|Result|Nested Loop|Materialize)$/.test(type)
   })
@@ -46,7 +50,8 @@ export const withoutOutputs = (node: Node, scan: Scan): Node =>
 
 /**
  * Equalities that identify a scan's rows on the page by a join condition, if the result has either of its columns. For
- * `users.id = posts.author`, they are the users whose `id` is among the returned values of `author`.
+ * `users.id = posts.author`, they are the users whose `id` is among the returned values of `author`. A condition's
+ * **conjuncts** are its parts between `AND`s, each of the form "a column equals one of these operands".
  */
 const rowsByJoins = (condition: Conditions.Condition, output: ReadonlyArray<string>): ReadonlyArray<Equality> =>
   Conditions.conjunctsOf(condition).flatMap(({ column, operands: [operand, ...others] }) => {
@@ -124,40 +129,56 @@ const uses = (text: string, branch: Node) =>
   (branch.Output ?? []).some((output) => text.includes(output.replace(/^\(+|\)+$/g, ""))) ||
   treeOf(branch).some(({ Alias }) => Alias !== undefined && new RegExp(`(?<!\\w)${patternOf(Alias)}\\.`).test(text))
 
+/** A child of a node on a scan's path that is not on that path itself. */
+interface Branch {
+  readonly node: Node
+  readonly parent: Node
+  /** Whether a `LIMIT` is above its parent. */
+  readonly isLimited: boolean
+}
+
+/**
+ * Whether a branch is a left join that may only add columns. Under a limit, one that can match several rows does not
+ * qualify, since it pushes other rows off the page. Nor does one with a union, which hides the names of its columns.
+ */
+const mayOnlyAddColumns = ({ isLimited, node, parent }: Branch, scope: Conditions.Scope) =>
+  sideOf(node) === "Inner" &&
+  parent["Join Type"] === "Left" &&
+  (!isLimited || parent["Inner Unique"] === true || givesOneRowAtMost(node, scope)) &&
+  !treeOf(node).some(isUnion)
+
+/**
+ * All expressions that decide which rows are returned, as one text: those on the scan's `path`, and those in the
+ * `deciding` branches. The condition of one of the `leftJoins` drops no row, and is left out. The result is undefined
+ * if the plan may not print some, as for a comparison with a subquery, the bound of a limit or a window, or `VALUES`.
+ */
+const decidingTextOf = ({ path }: Scan, deciding: ReadonlyArray<Branch>, leftJoins: ReadonlyArray<Branch>) => {
+  const nodes = deciding.flatMap(({ node }) => treeOf(node))
+  const isLeftJoin = (node: Node) => leftJoins.some(({ parent }) => parent === node)
+  const text = [
+    ...nodes.flatMap((node) => [...textsOf(node), ...(node.Output ?? [])]),
+    ...path.flatMap((node) => textsOf(isLeftJoin(node) ? { ...node, "Join Filter": "" } : node))
+  ].join("\n")
+  const hidesSome = text.includes("SubPlan") || nodes.some((node) => /Limit|Values|WindowAgg/.test(node["Node Type"]))
+  return hidesSome ? undefined : text
+}
+
 /** The left joins and subqueries that only add columns to the rows of a scan. */
-export const outputOnlyBranches = (source: Scan, scope: Conditions.Scope): ReadonlyArray<Node> => {
-  if (!passesRowsThrough(source)) return []
-  // The spine leads from the root to the scan, and a branch is any other child of its nodes.
-  const spine = source.path
-  const branches = spine.flatMap((parent, at) => {
-    const isLimited = spine.slice(0, at).some((node) => node["Node Type"] === "Limit")
-    return (parent.Plans ?? []).filter((node) => !spine.includes(node)).map((node) => ({ node, parent, isLimited }))
+export const outputOnlyBranches = (scan: Scan, scope: Conditions.Scope): ReadonlyArray<Node> => {
+  if (!passesRowsThrough(scan)) return []
+  const branches = scan.path.flatMap((parent, at, path) => {
+    const isLimited = path.slice(0, at).some((node) => node["Node Type"] === "Limit")
+    return (parent.Plans ?? []).filter((node) => !path.includes(node)).map((node) => ({ node, parent, isLimited }))
   })
-  // These left joins may only add columns. Under a limit, one that can match several rows does not qualify, since it
-  // pushes other rows off the page. Nor does one with a union, which hides the names of its columns.
-  let joined = branches.filter(
-    ({ isLimited, node, parent }) =>
-      sideOf(node) === "Inner" &&
-      parent["Join Type"] === "Left" &&
-      (!isLimited || parent["Inner Unique"] === true || givesOneRowAtMost(node, scope)) &&
-      !treeOf(node).some(isUnion)
-  )
   const subqueries = branches.filter(({ node }) => sideOf(node) === "SubPlan")
-  // A branch is **deciding** if it affects which rows are returned. A join whose columns a filter, a sort or a deciding
-  // branch uses is deciding too. Such joins are removed from `joined` until no more are found.
+  let leftJoins = branches.filter((branch) => mayOnlyAddColumns(branch, scope))
+  // A left join that a deciding expression uses becomes deciding itself, so this repeats until no more are found.
   for (;;) {
-    const deciding = branches.filter((one) => !joined.includes(one) && !subqueries.includes(one))
-    const nodes = deciding.flatMap(({ node }) => treeOf(node))
-    const text = [
-      ...nodes.flatMap((node) => [...textsOf(node), ...(node.Output ?? [])]),
-      ...spine.flatMap((node) =>
-        textsOf(joined.some(({ parent }) => parent === node) ? { ...node, "Join Filter": "" } : node)
-      )
-    ].join("\n")
-    // The plan does not print what these nodes and a comparison with a subquery use.
-    if (text.includes("SubPlan") || nodes.some((node) => /Limit|Values|WindowAgg/.test(node["Node Type"]))) return []
-    const unused = joined.filter(({ node }) => !uses(text, node))
-    if (unused.length === joined.length) return [...joined, ...subqueries].map(({ node }) => node)
-    joined = unused
+    const deciding = branches.filter((branch) => !leftJoins.includes(branch) && !subqueries.includes(branch))
+    const text = decidingTextOf(scan, deciding, leftJoins)
+    if (text === undefined) return []
+    const unused = leftJoins.filter(({ node }) => !uses(text, node))
+    if (unused.length === leftJoins.length) return [...leftJoins, ...subqueries].map(({ node }) => node)
+    leftJoins = unused
   }
 }

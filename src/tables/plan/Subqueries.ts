@@ -91,6 +91,68 @@ const outputOf = (subquery: Node, at: number): string => {
   return treeOf(subquery).some(isOwn) && !output.endsWith("[]") ? output : "NULL"
 }
 
+/** A subquery's `name` is like `InitPlan 1`. Before version 17, `returned` is the number of the `$0` for its result. */
+interface Subquery {
+  readonly node: Node
+  readonly name: string
+  readonly returned: string | undefined
+}
+
+/** A test as the plan has `printed` it, and its `text` as an equality with the subquery's column. */
+interface Found {
+  readonly printed: string
+  readonly text: string
+  readonly operator?: string | undefined
+}
+
+/** The spellings of an `EXISTS`. The two `true`s make its filters parse as an `AND` in any case. */
+const existsTestsOf = ({ name, node }: Subquery, texts: ReadonlyArray<string>): ReadonlyArray<Found> => {
+  const alternatives = texts.flatMap((text) => text.match(`\\(alternatives: ${name} or hashed SubPlan \\d+\\)`) ?? [])
+  const text = `(${["true", "true", ...filtersOf(node)].join(" AND ")})`
+  return [`EXISTS(${name})`, `(${name})`, ...alternatives].map((printed) => ({ printed, text }))
+}
+
+/** Finds `(todos.org = (InitPlan 1).col1)` and `(todos.org = $0)`, also reversed, or with a cast to `text`. */
+const scalarTestsOf = (
+  { name, node, returned }: Subquery,
+  comparisons: ReadonlyArray<string>
+): ReadonlyArray<Found> => {
+  if (sideOf(node) !== "InitPlan") return []
+  const value = RegExp.escape(returned === undefined ? `(${name}).col1` : `$${returned}`)
+  const valueOrCast = `(?<reference>${value}|\\(${value}\\)::text)`
+  const onRight = new RegExp(`^\\((?<other>.*) = ${valueOrCast}\\)$`, "s")
+  const onLeft = new RegExp(`^\\(${valueOrCast} = (?<other>.*)\\)$`, "s")
+  return comparisons.flatMap((printed) => {
+    const { other, reference } = (onRight.exec(printed) ?? onLeft.exec(printed))?.groups ?? {}
+    if (reference === undefined) return []
+    const output = reference.endsWith("::text") ? `(${outputOf(node, 0)})::text` : outputOf(node, 0)
+    return { printed, text: `(${other} = ${output})` }
+  })
+}
+
+/** Finds the tests with `ANY` or `ALL`. `skipsCast` accepts an array under `::text[]`. */
+const quantifiedTestsOf = ({ name, node, returned }: Subquery, groups: ReadonlyArray<string>, skipsCast: boolean) => {
+  // As in `(todos.org = ANY ((InitPlan 1).col1))` and `(todos.org <> ALL ($0))`.
+  const array = returned === undefined ? `(?:ARRAY)?\\(${name}\\)(?:\\.col1)?` : `\\$${returned}`
+  const withArray = new RegExp(`^\\((.*) (= ANY|<> ALL) \\((?:${array}|\\(${array}\\)(::text\\[\\]))\\)\\)$`, "s")
+  // As in `(ANY (todos.org = (hashed SubPlan 1).col1))`. A test without this reference is another subquery's.
+  const reference = new RegExp(`\\((?:hashed )?${name}\\)\\.col(\\d+)`, "g")
+  return groups.flatMap((printed): Found | ReadonlyArray<Found> => {
+    const [, left, operator, cast] = withArray.exec(printed) ?? []
+    if (left !== undefined)
+      return cast === undefined || skipsCast ? { printed, text: `(${left} = ${outputOf(node, 0)})`, operator } : []
+    const test = sideOf(node) === "SubPlan" ? (/^\(ANY (\(.*\))\)$/s.exec(printed)?.[1] ?? "") : ""
+    const text = test.replaceAll(reference, (_, at) => outputOf(node, at - 1))
+    return text === test ? [] : { printed, text, operator: "= ANY" }
+  })
+}
+
+/** Whether anything but this test uses a subquery, such as another partition's test or a function of the array. */
+const hasOtherUse = ({ name, returned }: Subquery, { printed }: Found, texts: ReadonlyArray<string>): boolean => {
+  const mention = new RegExp(returned === undefined ? `${name}\\)` : `\\$${returned}\\b`)
+  return texts.some((text) => mention.test(text.replaceAll(printed, "")))
+}
+
 /**
  * Finds the tests and implied conditions of all subqueries in a plan. `words` are the names and keywords in the
  * statement, and in the views and functions that it uses.
@@ -110,51 +172,22 @@ export const of = (root: Node, words: ReadonlySet<string>): Subqueries => {
   const skipsCast = !words.values().some((word) => /^_?text$/.test(word))
 
   const [tests, implied] = [new Map<Node, Test>(), new Map<string, string>()]
-  for (const subquery of subqueries) {
-    // `name` is like `InitPlan 1`. Before version 17, `returned` is the number of the `$0` that stands for its result.
-    const [, name, returned] = /^(\w+Plan \d+)(?: \(returns \$(\d+)\))?$/.exec(subquery["Subplan Name"] ?? "") ?? []
+  for (const node of subqueries) {
+    const [, name, returned] = /^(\w+Plan \d+)(?: \(returns \$(\d+)\))?$/.exec(node["Subplan Name"] ?? "") ?? []
     if (name === undefined) continue
-    // A subquery without outputs is an `EXISTS`. The two `true`s make the text parse as an `AND` in any case.
-    if (subquery.Output === undefined) {
-      const found = texts.flatMap((text) => text.match(`\\(alternatives: ${name} or hashed SubPlan \\d+\\)`) ?? [])
-      for (const exists of [`EXISTS(${name})`, `(${name})`, ...found])
-        implied.set(exists, `(${["true", "true", ...filtersOf(subquery)].join(" AND ")})`)
-      continue
-    }
-    // `= (select …)`: the value is that of one of the subquery's rows. Any row may affect it, so there is no test.
-    const value = RegExp.escape(returned === undefined ? `(${name}).col1` : `$${returned}`)
-    const operand = `(?:${value}|\\(${value}\\)::text)`
-    const ofValue = new RegExp(`^\\((?:(.*) = (${operand})|(${operand}) = (.*))\\)$`, "s")
-    for (const group of sideOf(subquery) === "InitPlan" ? comparisons : []) {
-      // The reference to the subquery may be on either side of the `=`, and `other` is the opposite side.
-      const [, left, right, reference = right, other = left] = ofValue.exec(group) ?? []
-      const output = reference?.endsWith("::text") ? `(${outputOf(subquery, 0)})::text` : outputOf(subquery, 0)
-      if (other !== undefined) implied.set(group, `(${other} = ${output})`)
-    }
-    // The forms with `ANY` or `ALL`: the first two rows of the table above.
-    const array = returned === undefined ? `(?:ARRAY)?\\(${name}\\)(?:\\.col1)?` : `\\$${returned}`
-    const ofArray = new RegExp(`^\\((.*) (= ANY|<> ALL) \\((?:${array}|\\(${array}\\)(::text\\[\\]))\\)\\)$`, "s")
-    const column = new RegExp(`\\((?:hashed )?${name}\\)\\.col(\\d+)`, "g")
-    const found = quantified.flatMap((group) => {
-      const [, left, operator, cast] = ofArray.exec(group) ?? []
-      if (left !== undefined)
-        return cast === undefined || skipsCast ? { group, text: `(${left} = ${outputOf(subquery, 0)})`, operator } : []
-      // Otherwise it may be `(ANY (test))`, where each reference is replaced with the subquery's column. A test
-      // without such a reference belongs to another subquery.
-      const test = sideOf(subquery) === "SubPlan" ? (/^\(ANY (\(.*\))\)$/s.exec(group)?.[1] ?? "") : ""
-      const text = test.replaceAll(column, (_, at) => outputOf(subquery, at - 1))
-      return text === test ? [] : { group, text, operator: "= ANY" }
-    })
-    // The test is recorded only if nothing else uses the subquery, such as the test of another partition or a function
-    // of the array. A row that fails the test could otherwise still affect the result.
-    const mention = new RegExp(returned === undefined ? `${name}\\)` : `\\$${returned}\\b`)
+    const subquery = { node, name, returned }
+    // Only an `EXISTS` has no outputs. Any row may affect a scalar subquery's value, so that gets no entry in `tests`.
+    const implying = node.Output === undefined ? existsTestsOf(subquery, texts) : scalarTestsOf(subquery, comparisons)
+    for (const { printed, text } of implying) implied.set(printed, text)
+    if (node.Output === undefined) continue
+    const found = quantifiedTestsOf(subquery, quantified, skipsCast)
+    for (const { operator, printed, text } of found) if (operator === "= ANY") implied.set(printed, text)
+    // With another use of the subquery, a row that fails the test could still affect the result.
     const [first] = found
-    if (first !== undefined && !texts.some((text) => mention.test(text.replaceAll(first.group, "")))) {
-      // Whether each occurrence of the test is a part of a filter. `<> ALL` is a `NOT IN`, where null always counts.
-      const isFilter = filters.filter((atom) => atom === first.group).length === found.length
-      tests.set(subquery, { text: first.text, nullMatchesAll: mayBeNull && !(isFilter && first.operator === "= ANY") })
-    }
-    for (const { group, operator, text } of found) if (operator === "= ANY") implied.set(group, text)
+    if (first === undefined || hasOtherUse(subquery, first, texts)) continue
+    // Null acts like false only if all occurrences are among the `filters`, and never for `<> ALL`, which is `NOT IN`.
+    const isOnlyInFilters = filters.filter((part) => part === first.printed).length === found.length
+    tests.set(node, { text: first.text, nullMatchesAll: mayBeNull && !(isOnlyInFilters && first.operator === "= ANY") })
   }
   const paths = new Map(
     pathsOf(root).flatMap(({ node, path }) => (node.Alias === undefined ? [] : [[node.Alias, path]]))

@@ -62,17 +62,17 @@ const mayBeRow = ({ node }: NodeWithPath) => isUnion(node) || (node.Output?.leng
  */
 export const make = (
   root: Node,
-  { hasBounds, hasTests, words }: Reach,
+  { hasComputedBound, comparesWithSubquery, words }: Reach,
   printsTests: boolean
 ): ((scan: NodeWithPath) => Used) => {
   const all = pathsOf(root)
   const printed = printedIn(all)
-  // The plan does not print the rows of `VALUES`, or the computed bounds of a limit or a window (`hasBounds`).
-  const hidesAnywhere = hasBounds || all.some(({ node }) => node["Node Type"] === "Values Scan")
+  // The plan does not print the rows of `VALUES`, or the computed bounds of a limit or a window.
+  const hidesAnywhere = hasComputedBound || all.some(({ node }) => node["Node Type"] === "Values Scan")
   const subqueries = all.filter(({ node }) => sideOf(node) === "SubPlan")
   // A scalar subquery has no test, nor has an unhashed `EXISTS`. The signs of a test are a keyword such as `IN` in the
-  // SQL (`hasTests`), several columns, or a `(hashed SubPlan 1)` in the plan, which `hidesTest(root, false)` looks for.
-  const mayTest = !printsTests && (hasTests || subqueries.some(mayBeRow) || hidesTest(root, false))
+  // SQL, several columns, or a `(hashed SubPlan 1)` in the plan, which `hidesTest(root, false)` looks for.
+  const mayTest = !printsTests && (comparesWithSubquery || subqueries.some(mayBeRow) || hidesTest(root, false))
   return ({ node, path }) => {
     // A test may use the scan's columns only if its subquery is inside the query or subquery that has the scan.
     const ownQuery = path.findLast((one) => sideOf(one) === "SubPlan") ?? root

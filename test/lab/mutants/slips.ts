@@ -1,4 +1,6 @@
-/** Mutants that each take one rule out of the derivation of rows. [Its checker](../derived/README.md) must notice each. */
+/**
+ * Mutants that each take one rule out of the derivation of rows. [Its checker](../derived/README.md) must notice each.
+ */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { Effect } from "effect"
@@ -26,13 +28,13 @@ export const slips = {
     "slice(slot[0], slot[0] + 1)",
     /from \w t0 where t0.\w+ in \(\$\d+,\$\d+[,$\d]*\)/
   ],
-  "renamed columns narrow": ["derive/Plan.ts", "isRenamed(scan.node) ? undefined : scan", "scan", /renamed_/],
+  "renamed columns narrow": ["derive/Plan.ts", "isRenamed(scan.node, reach) ? undefined : scan", "scan", /renamed_/],
   "a plan prints each collation": ["plan/Conditions.ts", "scope.hasLooseTexts &&", "false &&", /name|caseless|nested/],
   "a plan prints each cast": ["plan/Conditions.ts", "if (hasHiddenCasts)", "if (false)", /short|cut/],
   "a plan omits no table": ["derive/Omitted.ts", "< count ?", "< 0 ?", /needless/],
   "a whole row reads no column": ["plan/UsedColumns.ts", ' || isPrinted("*")', "", /few/],
   "a plan prints the test of a subquery": ["plan/UsedColumns.ts", "|| isTested ", "", /few/],
-  "a plan prints a limit": ["plan/UsedColumns.ts", "hasBounds || ", "", /few.*(?:limit|offset|some_of)/],
+  "a plan prints a limit": ["plan/UsedColumns.ts", "hasComputedBound || ", "", /few.*(?:limit|offset|some_of)/],
   "a plan prints the rows of VALUES": ["plan/UsedColumns.ts", '"Values Scan"', '""', /few.*values/],
   "a statement names each column that it reads": [
     "derive/ReadColumns.ts",
