@@ -27,7 +27,7 @@ export const sourceOf = (writer: Writer): Source | undefined => wrapped.get(writ
  * query's connection, and `steps` are its single statements. A **recording** is the log of one load's statements, and
  * `Callers.recordings` gives those of all loads that the current code runs inside.
  */
-export const follow = (
+export const onSent = (
   writer: Writer,
   slot: TransactionSlot,
   { isStream, outputOf, parameters, rowsSeen, sentWith }: Statement,

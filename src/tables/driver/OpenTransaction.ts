@@ -52,6 +52,7 @@ export const flagCheckout = (): Checkout => ({
 
 export class OpenTransaction implements DriverTransactions.Open {
   readonly isTracked: boolean
+  /** True if any caller may be inside, with or without the flag. */
   isOfAll = false
   /**
    * Counts the statements that other callers' loads have sent in it without its flag. A load during which this grows
@@ -76,29 +77,29 @@ export class OpenTransaction implements DriverTransactions.Open {
   /** The loads inside which the transaction was begun. For them, its writes are their own, not another caller's. */
   readonly #ownLoads = Callers.loads()
   #hasWritten = false
-  /** True if all callers' loads use this connection, which has no pool, so that every caller is inside. */
-  #isShared = false
+  /** True if all callers' loads use this connection, which has no pool, so that every caller is surely inside. */
+  #hasEveryCaller = false
   readonly #changed = new ChangedTables()
   readonly #deadlockDetector: Standstill | undefined
 
-  constructor(writer: Writer, deadlockDetector: Standstill | undefined, holder?: Checkout) {
+  constructor(writer: Writer, deadlockDetector: Standstill | undefined, checkout?: Checkout) {
     this.#writer = writer
     this.#deadlockDetector = deadlockDetector
     // A helper of `Transactions` sets a flag just before its library begins a transaction. If that flag has no
     // transaction yet, this is the one.
     const ofHelper = Flags.find(({ isOfHelper, transaction }) => isOfHelper && transaction === undefined)
-    this.isTracked = ofHelper !== undefined || holder?.isTracked === true || isCallerTracked()
-    for (const flag of [ofHelper, holder?.flag]) if (flag !== undefined) this.#addFlag(flag)
+    this.isTracked = ofHelper !== undefined || checkout?.isTracked === true || isCallerTracked()
+    for (const flag of [ofHelper, checkout?.flag]) if (flag !== undefined) this.#addFlag(flag)
   }
 
   /** Whether the calling code is surely inside the transaction. */
   get hasCaller(): boolean {
-    return this.#isShared || Flags.find(({ transaction }) => transaction === this) !== undefined
+    return this.#hasEveryCaller || Flags.find(({ transaction }) => transaction === this) !== undefined
   }
 
   /** Whether a cached result with these tags may look different inside the transaction by now. */
   mayHaveChanged(tags: DriverTransactions.Tags): boolean {
-    // This is undefined if any table may look different.
+    // This is undefined if any table may look different, as after a write whose tables no catalog can tell.
     const changed = this.#changed.get(this.#hasWritten)
     if (changed === undefined || changed.size === 0) return changed === undefined
     const tables = tags().flatMap((tag) => TableTagPrefix.tableOf(tag) ?? [])
@@ -161,24 +162,30 @@ export class OpenTransaction implements DriverTransactions.Open {
     Later.complete(this.#ended, Exit.succeed(this.#isCommitted))
   }
 
-  /**
-   * Records one statement of a query. If a load sends it after a write, the load's value may have uncommitted rows.
-   * `isShared` says that all callers' loads use this connection.
-   */
-  onStep(text: string, isShared = false): void {
+  /** Records one statement of a query. `servesAllLoads` says that all callers' loads use this connection. */
+  onStep(text: string, servesAllLoads = false): void {
     this.#hasWritten ||= mayWrite(this.#writer, text)
-    if (!this.isTracked) this.#changed.add(text)
-    // A statement from code without the flag shows that any caller may be inside. But a transaction that a load has
-    // begun, as for row-level security, concerns no other read until it writes.
-    if (!this.isTracked && (this.#hasWritten || this.#ownLoads.length === 0)) {
-      this.#isShared ||= isShared
-      this.isOfAll ||= isShared || !this.hasCaller
+    if (!this.isTracked) {
+      this.#changed.add(text)
+      this.#widenCallers(servesAllLoads)
     }
-    if (!this.#hasWritten && !this.isOfAll) return
+    if (this.#hasWritten || this.isOfAll) this.#markOtherLoads()
+  }
+
+  /** A statement from code without the flag shows that any caller may be inside. */
+  #widenCallers(servesAllLoads: boolean): void {
+    // A transaction that a load has begun, as for row-level security, concerns no other read until it writes.
+    if (this.#ownLoads.length > 0 && !this.#hasWritten) return
+    this.#hasEveryCaller ||= servesAllLoads
+    this.isOfAll ||= servesAllLoads || !this.hasCaller
+  }
+
+  /** The loads that send a statement here, and have not begun the transaction, may read old or uncommitted rows. */
+  #markOtherLoads(): void {
     for (const load of Callers.loads()) {
       if (this.#ownLoads.includes(load)) continue
       if (this.isOfAll && !this.hasCaller) this.loadStatements++
-      // The value of a store's load is then stored only once this transaction has committed.
+      // A load is either a `GhostDB.store`'s or a `PgCache` query's. The former's value now waits for this commit.
       if (this.#hasWritten && EnclosingLoads.isOfStore(load)) load.readsIn(this)
     }
   }

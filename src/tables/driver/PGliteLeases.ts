@@ -13,7 +13,7 @@ export interface Queryable {
   readonly exec: (text: string, options?: unknown) => Promise<ReadonlyArray<Result>>
 }
 
-interface Transaction extends Queryable {
+export interface Transaction extends Queryable {
   readonly rollback: () => Promise<void>
 }
 

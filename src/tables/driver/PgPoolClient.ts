@@ -6,9 +6,14 @@
  * hook passes each statement to `sender`, which records it, and may hold its result back until the cache is
  * invalidated.
  *
- * Programs patch, restore and delete `query`. So the hook is in a prototype inserted for this client alone, where all
- * of these lead back to it. A patch that was made outside such a checkout may call the class's method directly, so it
- * gets a further hook in front of it for each checkout. If a statement meets several hooks, only the outermost acts.
+ * Programs patch, restore and delete `query`, as a logger of slow queries does. So the hook is in a prototype inserted
+ * for this client alone, where all of these lead back to it. A patch from outside such a checkout may call the class's
+ * method directly, so it gets a further hook in front for each checkout. Of several hooks, only the outermost acts.
+ *
+ * ```text
+ * patched during a checkout    patch → hook → the class's query
+ * patched outside one          further hook → patch → (perhaps the hook →) the class's query
+ * ```
  */
 import * as Query from "./PgQuery.ts"
 import type { Sender } from "./Sender.ts"
@@ -35,7 +40,9 @@ export const install = (client: Client, sender: Sender, onQuery: (parts: Readonl
   const parent: object = Object.getPrototypeOf(client)
   const ofClass = (): Method => Reflect.get(parent, "query", client)
   const [hooks, hookOfPatch] = [new WeakSet<Method>(), new WeakMap<Method, Method>()]
-  let [isCheckedOut, isSending] = [false, false]
+  let isCheckedOut = false
+  /** True while a hook calls the `query` behind it. */
+  let isSending = false
   /** A caller may go on using a client that it has released. The hook stays on until `release` is replaced. */
   let lastRelease: Method | undefined
   /** The patch that has a hook in front of it during this checkout, and the `query` at the end of the last one. */
@@ -53,12 +60,12 @@ export const install = (client: Client, sender: Sender, onQuery: (parts: Readonl
         isSending = wasSending
       }
     }
-    // `Query.hook` makes a `query` that passes its statement to `sender`, and runs it by `send`. It gets the client for
-    // its type parsers. The cast is safe: it awaits a result only if pg gives a promise for these arguments.
+    // The cast is safe: the result is awaited only if pg gives a promise for these arguments.
     const viaSender = Query.hook({ query: send as Query.Queryable["query"] }, sender, "client", () => client)
     const query = (...parts: Array<unknown>) => {
-      // A patch may call this hook in a later turn, so `isSending` alone does not show that another is in front.
-      const isOutermost = !isSending && (client.query === query || !hooks.has(client.query))
+      // A patch may call this hook in a later turn, when `isSending` no longer shows that another hook is in front.
+      const isBehindHook = client.query !== query && hooks.has(client.query)
+      const isOutermost = !isSending && !isBehindHook
       if (isOutermost) onQuery(parts)
       return isOutermost && isOn() ? Reflect.apply(viaSender, client, parts) : Reflect.apply(method(), client, parts)
     }
@@ -68,15 +75,19 @@ export const install = (client: Client, sender: Sender, onQuery: (parts: Readonl
   const query = { value: hookFor(ofClass), writable: true, configurable: true }
   Object.setPrototypeOf(client, Object.create(parent, { query }))
 
+  /**
+   * Whether a `query` is a patch that was made during an earlier checkout, and so has wrapped a hook. It was then there
+   * at the last checkout's end, is not the class's method, and has never had a hook in front.
+   */
+  const callsHook = (patch: Method) => patch === queryAtRelease && patch !== ofClass() && !hookOfPatch.has(patch)
+
   return {
     isOn,
     begin: () => {
       isCheckedOut = true
       const patch = client.query
-      // No further hook is needed if `query` is one, or is a patch that was made during an earlier checkout and so has
-      // wrapped one. Such a patch was already there at the last checkout's end, is not the class's method, and has
-      // never had a hook in front. It stays on top, so that the library which made it still recognizes it.
-      if (hooks.has(patch) || (patch === queryAtRelease && patch !== ofClass() && !hookOfPatch.has(patch))) return
+      // A patch that calls a hook stays on top, so that the library which made it still recognizes it.
+      if (hooks.has(patch) || callsHook(patch)) return
       wrappedPatch = patch
       const inFront = hookOfPatch.get(patch) ?? hookFor(() => patch)
       hookOfPatch.set(patch, inFront)
@@ -90,8 +101,8 @@ export const install = (client: Client, sender: Sender, onQuery: (parts: Readonl
       wrappedPatch = lastRelease = undefined
       isCheckedOut = false
       const result = release()
-      // A subclass's `release` may give a promise and still send statements, such as a commit. The hook stays off for
-      // those, since other callers cannot have the connection until they end.
+      // A subclass's `release` may give a promise, and send a commit before it returns the client to the pool. The hook
+      // stays off for that, since other callers cannot have the connection until it is answered.
       if (result === undefined) lastRelease = own
       return result
     }

@@ -5,7 +5,7 @@
  */
 
 import { InFlight } from "../connection/InFlight.ts"
-import type { PoolActivity } from "./HookedConnection.ts"
+import type { PoolActivity } from "./PoolSender.ts"
 import { Standstill } from "./Standstill.ts"
 
 /** Calls `onEnd` when a query has ended, without sending it, as its own `then` would. */

@@ -11,7 +11,7 @@ import type { Standstill } from "./Standstill.ts"
 
 export class TransactionSteps {
   /** What is known of the code that has taken the connection from its pool. Each new transaction gets it. */
-  holder: Checkout | undefined
+  checkout: Checkout | undefined
   /**
    * True once a load, the computation of a cached value, has used this connection, which has no pool. All callers'
    * loads are then taken to use it, so every caller counts as inside its transactions.
@@ -35,12 +35,11 @@ export class TransactionSteps {
    * Records a query that is being sent. It gives the function to call at the query's answer, or undefined if nothing
    * needs to hear of the answer.
    */
-  follow(statement: Statement, steps: ReadonlyArray<Step>): ((hasFailed: boolean) => void) | undefined {
+  onSent(statement: Statement, steps: ReadonlyArray<Step>): ((hasFailed: boolean) => void) | undefined {
     const before = this.#current
     // Only a pool's connections have a detector.
     if (this.#deadlockDetector === undefined && before === undefined) this.#servesLoads ||= Callers.loads().length > 0
-    // `onSent` and `onAnswer` tell a transaction whether it is idle, and whether some of its writes may be undone.
-    // `onStep` tells it what a statement may write.
+    // This tells the transaction that it is not idle, and whether some of its writes may be undone.
     before?.onSent(statement)
     let committing: OpenTransaction | undefined
     // A `BEGIN` marks the calling code as inside (`enter`), and makes the transaction known to reads (`open`). Only the
@@ -53,7 +52,7 @@ export class TransactionSteps {
         before?.close()
         this.#current = undefined
       } else if (step.control !== "begin") this.abandon()
-      else this.#current ??= new OpenTransaction(this.#writer, this.#deadlockDetector, this.holder).enter().open()
+      else this.#current ??= new OpenTransaction(this.#writer, this.#deadlockDetector, this.checkout).enter().open()
     }
     const begun = this.#current === before ? undefined : this.#current
     begun?.onSent(statement)
@@ -67,6 +66,14 @@ export class TransactionSteps {
       // If the query has failed, the transaction that it was to begin counts as ended.
       if (hasFailed && begun === this.#current) this.abandon()
     }
+  }
+
+  /** Tells that the connection goes back to its pool, so the code that has taken it needs its flag no more. */
+  onRelease(): void {
+    this.abandon()
+    this.checkout?.flag?.end()
+    this.checkout = undefined
+    this.#deadlockDetector?.onProgress()
   }
 
   /** Ends the open transaction, if any, as one that has not committed. */
