@@ -3,18 +3,16 @@
  * three hooks:
  *
  * - A statement transformer in the load's context gives each statement's text and parameters.
- * - A tracer there sees the spans: a statement's span ends with its rows or its failure, and others cover `BEGIN` and
- *   `COMMIT`. While one is open, the fiber's wait is **excused**: known to be for the database (see `Waits.ts`).
+ * - A tracer there (`SqlTracer.ts`) gives each statement a span, which ends with its rows or its failure. While that is
+ *   open, the fiber's wait is **excused**: known to be for the database.
  * - A patch of the client's compiler sees the statements outside loads too, such as a `SET` that changes a connection.
  *
- * A load that waits for anything unexplained may have read data whose changes nobody reports, so its result is not
- * cached. That also happens if a hook is replaced or stops working. A `Recording` is one load's list of statements. A
- * `Source` stands for a client, and tracks the session state of its connections, on which results may depend.
- *
- * A recording has two ways to hear of a problem, each with a code for the warning. `onUnseen` notes such an unexplained
- * wait, and `refuse` gives any other reason not to cache the result. `Parsed.stepsOf` splits a text into its statements
- * (**steps**), and a step with a `control` begins or ends a transaction.
+ * A load that waits for anything unexplained (`onUnseen`) may have read data whose changes nobody reports, so its
+ * result is cached only if the user names its rows. That also happens if a hook is replaced or stops working. After a
+ * `refuse`, it is never cached. A `Recording` is one load's list of statements. A `Source` stands for a client, and
+ * tracks the session state of its connections, on which results may depend.
  */
+
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -26,17 +24,16 @@ import * as Tracer from "effect/Tracer"
 import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import { perProcess } from "../../core/model/perProcess.ts"
 import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
-import { shortLived } from "../../core/runtime/shortLived.ts"
 import * as Pool from "../connection/Pool.ts"
 import * as ParameterTypes from "../text/ParameterTypes.ts"
 import * as Parsed from "../text/Parsed.ts"
 import * as Callers from "./Callers.ts"
 import * as Outputs from "./Outputs.ts"
-import * as Readers from "./Readers.ts"
 import { type Recording, record, Transaction } from "./Recording.ts"
 import * as Reserved from "./Reserved.ts"
 import * as RowTimes from "./RowTimes.ts"
 import { openTransaction, Source } from "./Source.ts"
+import { onSpanEnd, tracerAround } from "./SqlTracer.ts"
 import * as Waits from "./Waits.ts"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown>
@@ -46,7 +43,7 @@ type Compiled = readonly [text: string, parameters: ReadonlyArray<unknown>]
 const { compilers, instruments, sources } = perProcess("Observe/effect", () => ({
   /** Each client's `Source`, by its `transactionService`, which its proxies and `withoutTransforms()` share. */
   sources: new WeakMap<object, Source>(),
-  /** The compilers that have a hook, each with whether it follows the state of the connections. */
+  /** The compilers that have a hook, each with whether it tracks session changes too. */
   compilers: new WeakMap<object, boolean>(),
   /** The tracers and transformers of this module, each with the one that it wraps. */
   instruments: new WeakMap<object, object | undefined>()
@@ -75,34 +72,38 @@ const onUninstrumented = ([text, parameters]: Compiled, sql: SqlClient.SqlClient
   for (const recording of recordings) recording.onUnseen("unseen/runtime")
 }
 
+/** Notes a statement's session changes, such as a `SET`. The client hides which connection gets them. */
+const trackSession = (source: Source, compiled: Compiled): void => {
+  const anyConnection = source
+  const steps = Parsed.stepsOf(compiled[0])
+  // A plain `BEGIN` leaves a pooled connection inside a transaction, which counts as a change until that ends.
+  for (const { control } of steps) {
+    if (control === "begin") source.change(anyConnection, openTransaction)
+    else if (control !== undefined) source.undo(anyConnection, openTransaction)
+  }
+  source.follow(steps, compiled[1], anyConnection)
+}
+
 /**
  * Patches a client's compiler to see all its statements, and says whether that works. A transformer would see only the
- * statements of loads, and one for the whole program could displace the user's. With `followsState`, it also tracks
- * session changes. The client does not tell which connection gets one, so the `source` stands for them all.
+ * statements of loads, and one for the whole program could displace the user's. A later call can turn `tracksSessions`
+ * on, but never off.
  */
-const patchCompiler = (statement: object, sql: SqlClient.SqlClient, source: Source, followsState = true): boolean => {
+const patchCompiler = (statement: object, sql: SqlClient.SqlClient, source: Source, tracksSessions = true): boolean => {
   const compiler = EffectInternals.compilerOf(statement)
   if (compiler === undefined) return false
-  const before = compilers.get(compiler)
-  if (before === true) return true
-  compilers.set(compiler, followsState)
+  if (compilers.get(compiler) === true) return true
+  const isPatched = compilers.has(compiler)
+  compilers.set(compiler, tracksSessions)
   // `sql.reserve` hands out a single connection, whose state is followed separately until it is released.
-  if (followsState) Reflect.set(sql, "reserve", Reserved.followed(sql.reserve, source))
-  if (before !== undefined) return true
+  if (tracksSessions) Reflect.set(sql, "reserve", Reserved.followed(sql.reserve, source))
+  if (isPatched) return true
   const { compile } = compiler
   compiler.compile = function (this: unknown, ...parts: ReadonlyArray<unknown>) {
     const compiled: Compiled = Reflect.apply(compile, this, parts)
     // The compiler calls itself with a third argument for a part of a statement.
     if (parts.length < 3 && !compiling.isObserved) onUninstrumented(compiled, sql, source)
-    if (compilers.get(compiler) !== true) return compiled
-    // A plain `BEGIN` leaves a pooled connection inside a transaction, which counts as a change of session state until
-    // the transaction ends. `follow` notes the other changes, such as a `SET`. `source` is passed as the connection.
-    const steps = Parsed.stepsOf(compiled[0])
-    for (const { control } of steps) {
-      if (control === "begin") source.change(source, openTransaction)
-      else if (control !== undefined) source.undo(source, openTransaction)
-    }
-    source.follow(steps, compiled[1], source)
+    if (compilers.get(compiler) === true) trackSession(source, compiled)
     return compiled
   }
   return true
@@ -110,16 +111,31 @@ const patchCompiler = (statement: object, sql: SqlClient.SqlClient, source: Sour
 
 /**
  * Watches a client before any load has used it. The state of a single connection does not matter until then, since its
- * statements and their `EXPLAIN`s then run in the same session.
+ * statements and their `EXPLAIN`s then run in the same session. A client without `poolStats`, as PGlite's, has no pool.
  */
 export const follow = (sql: SqlClient.SqlClient): Effect.Effect<void> =>
-  Effect.map(
-    Pool.hasOneConnection(sql),
-    (isOnly) => void patchCompiler(sql.unsafe(""), sql, sourceOf(sql), "poolStats" in sql && !isOnly)
-  )
+  Effect.map(Pool.hasOneConnection(sql), (isOnly) => {
+    const hasSeveralConnections = "poolStats" in sql && !isOnly
+    patchCompiler(sql.unsafe(""), sql, sourceOf(sql), hasSeveralConnections)
+  })
 
-/** Each connection's transaction. `level` is the client's `[connection, depth]` of its outermost level, once seen. */
-const transactions = new WeakMap<object, { level: object | undefined; readonly transaction: Transaction }>()
+/** The latest transaction that was seen on a connection. */
+interface Latest {
+  readonly transaction: Transaction
+  /** The client's `[connection, depth]` outside any savepoint, once seen. Each transaction has a new such array. */
+  level: object | undefined
+}
+
+const transactions = new WeakMap<object, Latest>()
+
+/**
+ * Whether a fiber at this level is still in the latest transaction. The same outermost level proves that. Inside a
+ * savepoint, or before that level is seen, it is assumed while one of the transaction's owners still runs.
+ */
+const isStillIn = (latest: Latest, level: object, depth: number): boolean =>
+  depth === 0 && latest.level !== undefined
+    ? latest.level === level
+    : latest.transaction.owners.some(({ isOpen }) => isOpen)
 
 /**
  * The `withTransaction` that a fiber is in, if any. Its **owners** are the loads that have begun it. To any other load,
@@ -133,29 +149,14 @@ const transactionOf = (sql: SqlClient.SqlClient, fiber: AnyFiber, recordings: Re
   // A load that began outside any transaction has begun this one. Otherwise an enclosing load may have.
   const ownersAmong = (all: ReadonlyArray<Recording>): ReadonlyArray<Recording> =>
     all.flatMap((one) => (levelIn(one.context) === undefined ? one : ownersAmong(one.outer)))
-  let known = transactions.get(connection)
-  // The connection may have begun another transaction since its entry was made. The same outermost `level` proves that
-  // it has not. Inside a savepoint, or before that level is seen, the entry counts while one of its owners still runs.
-  const isKnown =
-    depth === 0 && known?.level !== undefined
-      ? known.level === level
-      : known?.transaction.owners.some(({ isOpen }) => isOpen)
-  if (known === undefined || isKnown !== true) {
-    known = { level: undefined, transaction: new Transaction(ownersAmong(recordings)) }
-    transactions.set(connection, known)
+  let latest = transactions.get(connection)
+  if (latest === undefined || !isStillIn(latest, level, depth)) {
+    latest = { level: undefined, transaction: new Transaction(ownersAmong(recordings)) }
+    transactions.set(connection, latest)
   }
-  if (depth === 0) known.level = level
-  known.transaction.hasSavepoint ||= depth > 0
-  return known.transaction
-}
-
-/** Calls `onEnd` when a span ends. */
-const onSpanEnd = (span: Tracer.Span, onEnd: (exit: Exit.Exit<unknown, unknown>) => void): void => {
-  const { end } = span
-  span.end = shortLived((time, exit) => {
-    onEnd(exit)
-    end.call(span, time, exit)
-  })
+  if (depth === 0) latest.level = level
+  latest.transaction.hasSavepoint ||= depth > 0
+  return latest.transaction
 }
 
 /** Records a statement for its loads, and follows its span to learn of its end and its rows. */
@@ -203,7 +204,7 @@ const observed: Statement.Transformer = (statement, constructor, fiber, span) =>
     return Effect.succeed(statement)
   }
   const source = sourceOf(sql)
-  // Without the patch, session changes go unnoticed. Even the option `reads` does not make up for that.
+  // Without the patch, session changes go unnoticed. Naming the rows does not make up for that.
   if (!patchCompiler(statement, sql, source))
     for (const recording of recordings) recording.refuse("unseen/hook", "the SQL client of Effect")
   const compile = (withoutTransform?: boolean) => {
@@ -227,77 +228,6 @@ const transformerAround =
   (outer: Statement.Transformer): Statement.Transformer =>
   (given, ...rest) =>
     Effect.flatMap(outer(given, ...rest), (statement) => observed(statement, ...rest))
-
-/** For the span of each transaction, the function that ends its wait for a connection. */
-const connectionWaits = new WeakMap<object, () => void>()
-
-/**
- * Excuses the waits that no transformer sees: that for a transaction's connection, which ends with the span of `BEGIN`,
- * and those for `BEGIN`, `COMMIT` and the like. The rest of the transaction's span is the user's code.
- */
-const onSpan = (span: Tracer.Span, fiber: AnyFiber): void => {
-  if (span.name === "sql.transaction") {
-    const endWait = Waits.excuse(fiber)
-    connectionWaits.set(span, endWait)
-    onSpanEnd(span, endWait)
-  } else if (span.kind === "client" && /^(?:BEGIN|COMMIT|ROLLBACK|SAVEPOINT|RELEASE)\b/.test(span.name)) {
-    const endConnectionWait = span.parent._tag === "Some" ? connectionWaits.get(span.parent.value) : undefined
-    if (endConnectionWait === undefined) return
-    onSpanEnd(span, Waits.excuse(fiber))
-    endConnectionWait()
-  }
-}
-
-const evaluate = "~effect/Effect/evaluate"
-
-type AroundStep = NonNullable<Tracer.Tracer["context"]>
-
-/** A fiber's step that a tracer runs. Inside it, reads of an `AsyncLocalStorage` are the program's again. */
-class TracedStep<X> {
-  readonly #step: { [evaluate](fiber: AnyFiber): X }
-  readonly #fiber: AnyFiber
-
-  constructor(step: { [evaluate](fiber: AnyFiber): X }, fiber: AnyFiber) {
-    this.#step = step
-    this.#fiber = fiber
-  }
-
-  [evaluate](): X {
-    const before = Readers.setTracing(false)
-    try {
-      return this.#step[evaluate](this.#fiber)
-    } finally {
-      Readers.setTracing(before)
-    }
-  }
-}
-
-/**
- * A load that reads an `AsyncLocalStorage` may have a result that is wrong for other callers. But a tracer reads its
- * own storage around each step of a fiber, which affects no result. This marks those reads as the tracer's, since
- * telling them by the call stack would be too slow.
- */
-const contextAround =
-  (context: AroundStep): AroundStep =>
-  (step, fiber) => {
-    const before = Readers.setTracing(true)
-    try {
-      return context(new TracedStep(step, fiber), fiber)
-    } finally {
-      Readers.setTracing(before)
-    }
-  }
-
-const tracerAround = (outer: Tracer.Tracer): Tracer.Tracer => ({
-  // Nobody receives the spans of Effect's default tracer. `isSilent` tells `Fibers.ts` that this wrapper is no better.
-  ...(outer === Tracer.nativeTracer && { isSilent: true }),
-  ...(outer.context && { context: contextAround(outer.context.bind(outer)) }),
-  span: (options) => {
-    const [span, fiber] = [outer.span(options), Fiber.getCurrent()]
-    if (fiber !== undefined) onSpan(span, fiber)
-    return span
-  }
-})
 
 const wrappers = new WeakMap<object, object>()
 

@@ -14,14 +14,14 @@ import * as EffectSql from "./EffectSql.ts"
 import type { Recording } from "./Recording.ts"
 import * as SharedBatches from "./SharedBatches.ts"
 import * as Time from "./Time.ts"
-import * as Waits from "./Waits.ts"
+import * as WaitSupervisor from "./WaitSupervisor.ts"
 
 /**
  * A context in which a load's statements are recorded, and its reads of the clock and its fibers' waits too. Those two
  * show inputs that no write would invalidate, such as the time or a `fetch`.
  */
 export const instrumented = <R>(context: Context.Context<R>): Context.Context<R> =>
-  Waits.supervised(Time.instrumented(EffectSql.instrumented(context)))
+  WaitSupervisor.supervised(Time.instrumented(EffectSql.instrumented(context)))
 
 const microtask = Effect.callback<void>((resume) => EventLoop.inMicrotask(() => resume(Effect.void)))
 

@@ -1,8 +1,12 @@
 /**
  * The log of one **load**, which is one run of the user's effect that computes a cached value. It has the SQL
- * statements that the load has sent, from which its dependencies are derived afterwards. It also has the first
- * **refusal**, a reason not to cache the result, such as a failed statement, and the first wait for something that was
- * not observed. Loads nest, and a batch of a `RequestResolver` may serve several.
+ * statements that the load has sent, from which its dependencies are derived afterwards, and two kinds of obstacle:
+ *
+ * - A **refusal** is a reason not to cache the result, such as a failed statement.
+ * - An **unseen wait** is a wait for something other than a recorded statement, such as a `fetch`. It may have read
+ *   data whose changes nobody reports, so `PgCache` keeps the result only if the user names its rows by `reads`.
+ *
+ * Loads nest, and a **batch**, one run of a `RequestResolver`, may serve several.
  */
 import type * as Context from "effect/Context"
 import * as Fiber from "effect/Fiber"
@@ -65,7 +69,7 @@ export interface Batch {
   beganAt: number | undefined
 }
 
-/** The first wait of a load that nothing has explained, and the text of the last statement before it. */
+/** A load's first unseen wait, and the text of the last statement before it. */
 export interface Unseen {
   readonly kind: Extract<Refusal.Case, `unseen${string}`>
   readonly after: string | undefined
@@ -85,32 +89,36 @@ export class Recording {
   readonly beganAt = ReadGroups.tick()
   /** The context in which the load has begun, until it ends. */
   context: Context.Context<never> | undefined
-  /** Is told when a statement begins and ends, if `Waits.ts` watches this load. */
-  waits: { count(by: 1 | -1): void } | undefined
-  /** Is told of each read of an `AsyncLocalStorage`, if those are watched. */
-  onStore: ((storage: { readonly getStore: () => unknown }) => void) | undefined
-  /** The timestamps in its statements' rows are collected from this time on, in milliseconds since 1970. */
-  timesSince = Infinity
-  onClose: (() => void) | undefined
-  refusal: Refusal.Refusal | undefined
   isOpen = true
-  /** How many of its statements have no answer yet. */
+  refusal: Refusal.Refusal | undefined
+  /** How many of its statements have no answer yet. One that has none at the end is a refusal. */
   unanswered = 0
-  unseen: Unseen | undefined
-  /** Whether an unseen wait was for a promise or a callback, as when a pool is not wrapped. */
-  hasUnseenPromise = false
-  /** Whether an unseen promise has outlasted the ticks and microtasks, as one that waits for a socket does. */
-  hasAwaitedInput = false
-  /** How often it has read Effect's clock, other than for a log. */
+  /** How often it has read Effect's clock, other than for a log. Its result may then depend on the time. */
   clockReads = 0
-  /** Whether one of its statements may have served other callers too, whose rows it has then read as well. */
-  hasBatch = false
-  /** Whether a resolver's batch runs with its context, and may serve other loads too. */
-  hasBegunBatch = false
-  /** True if a batch has answered it that may have run with another caller's services or `AsyncLocalStorage` values. */
-  hasForeignAnswer = false
   /** True if it has run in a transaction of an outer load, whose settings are not those of its other callers. */
   isInOuterTransaction = false
+
+  // The observers of the load set these four.
+  /** Is told when a statement begins and ends, since that explains a wait for a promise. */
+  waits: { count(by: 1 | -1): void } | undefined
+  /** Is told of each read of an `AsyncLocalStorage`, whose value may differ for other callers. */
+  onStore: ((storage: { readonly getStore: () => unknown }) => void) | undefined
+  /** Timestamps in its rows, at which the result may have to end, are collected from this Unix time in ms on. */
+  timesSince = Infinity
+  onClose: (() => void) | undefined
+
+  unseen: Unseen | undefined
+  /** Whether an unseen wait was for a promise or a callback, which may be an unwrapped pool's, or a DataLoader's. */
+  hasUnseenPromise = false
+  /** Whether an unseen promise has outlasted the microtasks, and so has had real input, as from a socket. */
+  hasAwaitedInput = false
+
+  /** Whether a batch runs with its context. It then stays open a little longer, for the batch's other loads to copy. */
+  hasBegunBatch = false
+  /** Whether one of its statements may have served other callers too, whose rows it has then read as well. */
+  hasBatch = false
+  /** True if a batch has answered it that may have run with another caller's services or `AsyncLocalStorage` values. */
+  hasForeignAnswer = false
 
   constructor(outer: ReadonlyArray<Recording>) {
     this.outer = outer

@@ -1,33 +1,27 @@
 /**
  * Checks that a **load**, which computes a cached value, has no input but its recorded SQL statements. Otherwise, as
  * after a `fetch`, no change in the database would invalidate the value. **Whatever a load learns from outside, it
- * waits for.** So a supervisor checks that each wait of its fibers is for one of these:
+ * waits for.** So each wait of its fibers must be for one of these:
  *
  * - Another of its fibers.
  * - Something that is **excused**: a statement of Effect's SQL client, another cached query, or a sleep.
  * - A promise during which a statement on a driver that `PgCache.driver` has wrapped was always under way, apart from
  *   ticks and microtasks.
- * - A request that a resolver's batch answers, if a load has begun that batch, and has seen all that it has done.
+ * - A request that a **batch**, one run of a `RequestResolver`, answers, if `BatchAnswers.ts` accepts that answer.
  *
- * Any other wait is **unseen**. Suppose that one promise queries a wrapped pool, and then calls `fetch`. After the
- * pool's answer, the ticks and microtasks run out while the promise still waits and no statement is under way, which
- * gives it away. Only a `fetch` that runs beside a statement, and ends before it, escapes.
+ * Any other wait is **unseen**, and the result is cached only if the user names its rows by the option `reads`. Suppose
+ * that one promise queries a wrapped pool, and then calls `fetch`. After the pool's answer, the ticks and microtasks
+ * run out while the promise still waits and no statement is under way, which gives it away. Only a `fetch` that runs
+ * beside a statement, and ends before it, escapes.
  *
- * The option `reads` makes up for an unseen wait, since the user names the rows. It does not make up for a batch that
- * may have run with another caller's services or `AsyncLocalStorage` values, so such a result is never cached.
- *
- * A load's `Recording` collects its statements and these findings: `onUnseen` for an unseen wait, and `refuseBatch` for
- * such a batch. A **batch** is one run of a `RequestResolver`, which may answer the requests of several loads.
+ * This file has the state of each load and fiber, and the check of promises. `WaitSupervisor.ts` tells it when a fiber
+ * starts, waits and wakes. The findings go into the load's `Recording`.
  */
-import * as Context from "effect/Context"
+import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Supervisor from "effect/Supervisor"
-import * as Watched from "../../cache/context/Watched.ts"
-import * as EnclosingLoads from "../../cache/tags/EnclosingLoads.ts"
 import * as ReadGroups from "../../core/backend/ReadGroups.ts"
 import { perProcess } from "../../core/model/perProcess.ts"
-import * as AsyncContext from "../../core/runtime/AsyncContext.ts"
 import * as EffectInternals from "../../core/runtime/EffectInternals.ts"
 import * as EventLoop from "../../core/runtime/EventLoop.ts"
 import * as Callers from "./Callers.ts"
@@ -55,7 +49,7 @@ export interface Reader {
   join(batch: BatchContext, own: Context.Context<never>): boolean
 }
 
-interface StartedBatch extends Batch, Pick<BatchContext, "within"> {
+export interface StartedBatch extends Batch, Pick<BatchContext, "within"> {
   /** The load whose request has started its fiber. */
   readonly starter: Waits
 }
@@ -67,9 +61,7 @@ export class Waits {
   /** Is told of each fiber that starts. */
   onFiber: ((fiber: AnyFiber) => void) | undefined
   reader: Reader | undefined
-  /**
-   * True if the load has given up a request. That request's batch may then run with the services of the next caller.
-   */
+  /** True if it has given up a request, whose batch may then run with the next caller's services. */
   hasLeftBatch = false
   /** How often a statement, or other excused work, has begun or ended. */
   events = 0
@@ -121,7 +113,7 @@ export class Waits {
 }
 
 /** The state of one fiber of a load. */
-interface FiberState {
+export interface FiberState {
   readonly waits: Waits
   /** How many excused operations it is inside. A fiber that was forked inside one stays excused for ever. */
   excuses: number
@@ -135,139 +127,29 @@ interface FiberState {
   readonly batch: StartedBatch | undefined
 }
 
-const fiberStates = perProcess("Observe/runners", () => new WeakMap<object, FiberState>())
+export const fiberStates = perProcess("Observe/runners", () => new WeakMap<object, FiberState>())
 
-/** Begins to watch the waits of a load. Its fibers must have the {@link supervised} context. */
+/** Begins to watch the waits of a load. Its fibers must have the context of `WaitSupervisor.supervised`. */
 export const watch = (recording: Recording): Waits => {
   const waits = new Waits(recording)
   recording.waits = waits
   return waits
 }
 
-const areOwnOrDone = (awaited: object, waits: Waits): boolean =>
-  (Array.isArray(awaited) || awaited instanceof Set ? [...awaited] : [awaited]).every(
-    (fiber) => fiberStates.get(fiber)?.waits === waits || (Fiber.isFiber(fiber) && fiber.pollUnsafe() !== undefined)
-  )
-
-const isRequesting = (state: FiberState, fiber: AnyFiber): boolean => {
+/** Whether a fiber's wait is known to be for a resolver's request. */
+export const isRequesting = (state: FiberState, fiber: AnyFiber): boolean => {
   state.awaitsRequest ||= EffectInternals.showsRequests() && EffectInternals.awaitsRequest(fiber)
   return state.awaitsRequest
 }
 
-/** Whether one of a load's fibers works for a running batch that the load's own request has started. */
-const hasOwnBatch = (waits: Waits): boolean =>
-  waits.fibers.values().some((fiber) => fiberStates.get(fiber)?.batch?.starter === waits)
-
-/** Whether the load has recorded the work behind an answer. A `foreign` batch may have run as another caller. */
-type Answer = "seen" | "unseen" | "foreign"
+export const forkHooks = new WeakMap<AnyFiber, (fork: AnyFiber) => void>()
 
 /**
- * Judges the answer that `answerer` gives to the request of `fiber`. Another load's batch counts as seen only if it
- * began its work after the request, since a resolver may also hand on the answer to an earlier request.
+ * Tells of the forks that a fiber makes with a load's context, so that a `Reader` can follow a fiber that is not the
+ * load's own. It gives false if the fiber has such a hook already.
  */
-const answerOf = ({ blockedAt, waits }: FiberState, fiber: AnyFiber, answerer: AnyFiber): Answer => {
-  const { reader, recording } = waits
-  const { batch, waits: other } = fiberStates.get(answerer) ?? {}
-  if (batch === undefined || other === undefined) {
-    // A fiber outside any batch is taken to have ended the request by interrupting it.
-    const isInterrupted = !Callers.isInBatch(answerer)
-    waits.hasLeftBatch ||= isInterrupted
-    return isInterrupted && other === waits ? "unseen" : "foreign"
-  }
-  // A resolver may run a part of a batch with the services of that part's first caller.
-  recording.hasBegunBatch ||= reader?.sees(answerer.context) === true
-  // `other` is the load in whose context the batch runs. If this load has also started the batch, it has seen it all.
-  if (other === waits && batch.starter === waits) return "seen"
-  const ofBatch = { context: answerer.context, within: batch.within, readers: [other.reader, batch.starter.reader] }
-  // Otherwise, the services and `AsyncLocalStorage` values that the batch has read must equal the requester's.
-  if (reader?.join(ofBatch, fiber.context) !== true) return "foreign"
-  if (other === waits) return "seen"
-  const isRecorded = other.recording.isComplete && other.reader?.sees(answerer.context) === true
-  if (!isRecorded || (batch.beganAt ?? Infinity) < blockedAt) return "unseen"
-  // The batch's statements are copied to this load, whose value depends on their rows too.
-  recording.join(other.recording, batch)
-  return "seen"
-}
-
-const startBatch = ({ recording }: Waits, starter: Waits): StartedBatch => ({
-  ...recording.beginBatch(),
-  within: AsyncContext.bind((f: () => string) => f()),
-  starter
-})
-
-const forkHooks = new WeakMap<AnyFiber, (fork: AnyFiber) => void>()
-
-/** Tells of the forks that a fiber makes with a load's context. It gives false if the fiber has such a hook already. */
 export const onForks = (fiber: AnyFiber, hook: (fork: AnyFiber) => void): boolean =>
   forkHooks.getOrInsert(fiber, hook) === hook
-
-const supervisor: Supervisor.Supervisor = {
-  onStart: (fiber, parent) => {
-    if (parent !== undefined) forkHooks.get(parent)?.(fiber)
-    const starter = fiberStates.get(parent ?? Fiber.getCurrent() ?? fiber)
-    // A fiber without a parent, such as a load's first or a batch's, finds its load by its context.
-    const [recording] = parent === undefined ? Callers.recordingsOf(EnclosingLoads.of(fiber)) : []
-    const waits = recording === undefined ? starter?.waits : recording.waits
-    // A batch may go on for its other callers after the load that has begun it.
-    if (!(waits instanceof Waits) || (!waits.recording.isOpen && starter?.batch === undefined)) return
-    const excuses = starter?.waits === waits ? starter.excuses : 0
-    // A batch's first fiber has no parent, and `starter` is the fiber whose request has set it off. Forks inherit it.
-    const beginsBatch = parent === undefined && starter?.excuses === 0 && fiber.getRef(Watched.InBatch)
-    const batch = beginsBatch ? startBatch(waits, starter.waits) : starter?.waits === waits ? starter.batch : undefined
-    const { events } = waits
-    fiberStates.set(fiber, { waits, excuses, events, awaitsPromise: false, blockedAt: 0, awaitsRequest: false, batch })
-    waits.fibers.add(fiber)
-    waits.onFiber?.(fiber)
-  },
-  onEnd: (fiber) => {
-    fiberStates.get(fiber)?.waits.fibers.delete(fiber)
-    fiberStates.delete(fiber)
-  },
-  onBlock: (fiber, awaited) => {
-    const state = fiberStates.get(fiber)
-    if (state === undefined || state.excuses > 0 || !state.waits.recording.isOpen) return
-    // `awaited` has the fibers that it waits for. It is undefined for a promise, a callback or a request.
-    if (awaited === undefined) {
-      state.awaitsPromise = true
-      state.awaitsRequest = false
-      state.blockedAt = ReadGroups.tick()
-      if (state.batch !== undefined) state.batch.beganAt ??= state.blockedAt
-      state.waits.onPromise(1)
-    } else if (!areOwnOrDone(awaited, state.waits)) state.waits.recording.onUnseen()
-  },
-  onUnblock: (fiber) => {
-    const state = fiberStates.get(fiber)
-    if (state === undefined) return
-    const { awaitsPromise, events, waits } = state
-    state.awaitsPromise = false
-    state.events = waits.events
-    if (!awaitsPromise) return
-    waits.onPromise(-1)
-    // No fiber is running when a promise ends.
-    const answerer = Fiber.getCurrent()
-    const isKnownRequest = state.awaitsRequest
-    // If Effect does not show requests, any wait that a fiber ends may be one.
-    const isRequest = EffectInternals.showsRequests() ? isRequesting(state, fiber) : answerer !== undefined
-    if (isRequest && answerer !== undefined) {
-      const answer = answerOf(state, fiber, answerer)
-      if (answer === "foreign") waits.recording.refuseBatch()
-      else if (answer === "unseen") waits.recording.onUnseen()
-    }
-    // A promise has answered a request, and nothing shows which batch the promise works for.
-    else if (isRequest && !hasOwnBatch(waits)) waits.recording.refuseBatch()
-    else if (isKnownRequest) waits.recording.onUnseen()
-    // The promise is explained only by a statement's event since the fiber last woke, in this turn of the event loop.
-    else if (events === waits.events || !waits.isActive) waits.recording.onUnseen("unseen/promise")
-  }
-}
-
-const combined = new WeakMap<object, Supervisor.Supervisor>()
-
-export const supervised = <R>(context: Context.Context<R>): Context.Context<R> => {
-  const outer = Context.get(context, Supervisor.Supervisor)
-  const all = outer ? combined.getOrInsertComputed(outer, () => Supervisor.combine(outer, supervisor)) : supervisor
-  return all === outer ? context : Context.add(context, Supervisor.Supervisor, all)
-}
 
 /** The recording of the load whose fiber this is, unless the fiber only does something excused. */
 export const recordingOf = (fiber: AnyFiber | undefined): Recording | undefined => {
