@@ -1,7 +1,8 @@
 /**
  * A table that the user gives to `PgCache` by its name alone, without columns. Its migration finds the keys and indexed
  * columns, and the trigger records only digests of their values, since any of them may be secret. A cached result has
- * a tag for each digest that it depends on. The names and the digests are a stored format.
+ * a tag, a label by which a write invalidates it, for each digest that it depends on. The names and the digests are a
+ * stored format.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import * as FeatureTests from "../../core/runtime/FeatureTests.ts"
@@ -19,10 +20,12 @@ export const make = (name: string): DeclaredTable.Table => {
   const dot = name.indexOf(".")
   const [schema, table] = [dot < 0 ? undefined : name.slice(0, dot), name.slice(dot + 1)]
   const declared = DeclaredTable.make(table, {}, { schema })
-  // The name hashes two lists: the table with its `cache` option (none, so `""`), and its columns. The second list
-  // begins with `""`, so that the name differs from that of any declaration with explicit columns.
-  const ruleName = RuleNames.ofTable(table, [TableTags.ofTable(schema, table), ""], ["", declared.all.table])
-  return { ...declared, name: ruleName, isNamed: true, all: { ...declared.all, declaration: ruleName } }
+  // `all` stands for all rows of the table. It has the table's quoted name, and the `name` of its declaration.
+  const { all } = declared
+  // The name hashes two lists. The first is as for any declaration: the table's tag, and the name of its cache, of
+  // which it has none. An ordinary second list begins with the quoted name, so the `""` keeps the two kinds apart.
+  const ruleName = RuleNames.ofTable(table, [TableTags.ofTable(schema, table), ""], ["", all.table])
+  return { ...declared, name: ruleName, isNamed: true, all: { ...all, declaration: ruleName } }
 }
 
 /** A column's name in change records and tags, and among the columns that `Rows.tagsFor` takes. */

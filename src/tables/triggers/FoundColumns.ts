@@ -10,19 +10,30 @@ import { membersOf } from "./Triggers.ts"
 /** Each write hashes the value of each recorded column, so their number is limited. The primary key comes first. */
 const maxColumns = 32
 
-/**
- * An expression for the names of a table's columns that are in a key or an index, and whose type allows invalidation by
- * value. A name with a quote or a backslash is left out, since it would need escapes in the function. `root` is an
- * expression for the table.
- */
-export const of = (root: string) => `array(select attname::text from (
-        select name, bool_or(is_primary) as is_primary from (${membersOf(root)}) as members, lateral (
-          select number, bool_or(is_primary) as is_primary from (
+/** A query for the numbers of the columns that the table `member` has in the key of an index, or in a foreign key. */
+const keyNumbers = `select number, bool_or(is_primary) as is_primary from (
             select unnest((indkey::int2[])[0:indnkeyatts - 1]), indisprimary from pg_index where indrelid = member
             union all select unnest(conkey), false from pg_constraint where conrelid = member and contype = 'f'
-          ) as parts (number, is_primary) group by number
+          ) as parts (number, is_primary) group by number`
+
+/**
+ * A query for the names of those columns in a table and all its partitions (its members), whose numbers may differ.
+ * Here and below, `offset 0` keeps the planner to the catalog's indexes.
+ */
+const keyNamesOf = (
+  root: string
+) => `select name, bool_or(is_primary) as is_primary from (${membersOf(root)}) as members, lateral (
+          ${keyNumbers}
         ) as keys, lateral (select attname from pg_attribute where attrelid = member and attnum = number offset 0) as own (name)
-        group by name
+        group by name`
+
+/**
+ * An expression for those names whose type allows invalidation by value (`ofAttribute`, which reads the row of
+ * `pg_attribute`). A virtual column (`v`) is left out, since a trigger does not get its value. So is a name with a
+ * quote or a backslash, since it would need escapes in the function. `root` is an expression for the table.
+ */
+export const of = (root: string) => `array(select attname::text from (
+        ${keyNamesOf(root)}
       ) as keyed, lateral (select * from pg_attribute where attrelid = ${root} and attname = name offset 0) as pg_attribute
       where attnum > 0 and attgenerated <> 'v'
         and attname !~ ${literal(`["'\\\\]`)} and ${ColumnKinds.ofAttribute} is not null

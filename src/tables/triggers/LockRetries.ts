@@ -1,7 +1,16 @@
 /**
  * The SQL that runs the steps of a migration on a busy database. All later statements on a table queue behind a
  * statement that waits for a lock. So an attempt waits only briefly, then gives up all its locks and lets the queued
- * statements pass.
+ * statements pass. It is one PL/pgSQL block, whose parts below share these variables:
+ *
+ * | variable               | what it holds                                                                          |
+ * | ---------------------- | -------------------------------------------------------------------------------------- |
+ * | `locks`, `works`       | the two texts of each {@link Step}                                                     |
+ * | `done`, `last`         | an attempt runs the steps after `done`, up to `last`                                   |
+ * | `tables`, `exclusive`  | the tables that it must lock, and those of them whose readers must wait too            |
+ * | `contested`            | the tables that earlier attempts did not get, the latest first                         |
+ * | `patience`, `blockers` | the milliseconds that it may wait, and the transactions that outlasted the last wait   |
+ * | `wanted`               | a scratch record, for the row of any query                                             |
  */
 import { dollarQuoted } from "../declare/Quote.ts"
 
@@ -97,40 +106,49 @@ const stopVacuums = `
         end loop;`
 
 /**
- * The SQL that locks a step's tables. A longer wait (the SQL variable `patience`) does not help against a long
- * transaction, so it is used only if the transactions that blocked the last attempt have ended. Once the attempt holds
- * one table, it stops waiting for the next before PostgreSQL would abort a writer for a deadlock with it. The
- * patience doubles after a failed wait, unless a holder of the table was itself waiting for this attempt (`is_cycle`).
+ * The milliseconds that an attempt may wait for its tables in all. Once it holds one, it stops waiting for the next
+ * before PostgreSQL would abort a writer for a deadlock with it. For the first table that bound is null, which `least`
+ * ignores.
  */
-const lockTables = `
-        is_patient := not exists (select from pg_locks where virtualtransaction = any (blockers));
-        began := clock_timestamp();
-        foreach target in array tables loop
-          wait := least(case when is_patient then patience else ${shortestWait} end,
-            case when target <> tables[1] then deadlock_timeout * 0.8 end) - extract(epoch from clock_timestamp() - began) * 1000;
-          perform set_config('lock_timeout', greatest(wait, 1)::text, true);
-          begin
-            execute format('lock table only %s in %s mode %s', target,
-              case when target = any (exclusive) then 'access exclusive' else 'share row exclusive' end,
-              case when wait < 1 then 'nowait' end);
-          exception when lock_not_available then
-            contested := target || array_remove(contested, target);
+const allowedWait = `least(case when is_patient then patience else ${shortestWait} end,
+            case when target <> tables[1] then deadlock_timeout * 0.8 end)`
+
+/**
+ * The SQL that follows a failed wait for the table `target`. The patience doubles, unless a holder of the table was
+ * itself waiting for this attempt (`is_cycle`).
+ */
+const onLockTimeout = `contested := target || array_remove(contested, target);
             select array_agg(virtualtransaction) as holders, bool_or(pg_backend_pid() = any (pg_blocking_pids(pid))) as is_cycle
             into wanted from ${tableLocks}
               and relation = target and pid is distinct from pg_backend_pid() and (mode <> 'AccessShareLock' or target = any (exclusive));
             if is_patient and wanted.is_cycle is not true then
               blockers := wanted.holders;
               patience := least(patience * 2, ${longestWait});
-            end if;
+            end if;`
+
+/**
+ * The SQL that locks a step's tables. A longer wait does not help against a long transaction, so the attempt uses its
+ * `patience` only if the `blockers` have ended (`is_patient`).
+ */
+const lockTables = `
+        is_patient := not exists (select from pg_locks where virtualtransaction = any (blockers));
+        began := clock_timestamp();
+        foreach target in array tables loop
+          wait := ${allowedWait} - extract(epoch from clock_timestamp() - began) * 1000;
+          perform set_config('lock_timeout', greatest(wait, 1)::text, true);
+          begin
+            execute format('lock table only %s in %s mode %s', target,
+              case when target = any (exclusive) then 'access exclusive' else 'share row exclusive' end,
+              case when wait < 1 then 'nowait' end);
+          exception when lock_not_available then
+            ${onLockTimeout}
             raise;
           end;
         end loop;`
 
 /**
  * The statement that runs all steps. Outside a transaction, each step commits by itself, so that no attempt needs the
- * tables of several steps at once. The statement fails when a step has not got its locks for a minute. An attempt runs
- * the steps after `done` up to `last`. `contested` has the tables that earlier attempts did not get, and `blockers` the
- * transactions that held the latest of those.
+ * tables of several steps at once. The statement fails when a step has not got its locks for a minute.
  */
 export const statement = ({ isAtomic, product, schema, steps }: Plan): string =>
   `do ${dollarQuoted(`declare

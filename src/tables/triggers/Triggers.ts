@@ -19,7 +19,7 @@ export interface Subject {
   readonly name: (event: Event) => string
   /** The signature of the triggers' function, as a text. */
   readonly triggerFunction: string
-  /** The text of a clause that `clauseOf` makes of the conditions in `PartitionMoves.ts`. */
+  /** Gives `clauseOf` this rule's conditions for the triggers of moved rows, and quotes the clause that it returns. */
   readonly clause: (clauseOf: (conditions: Conditions) => string) => string
 }
 
@@ -57,13 +57,22 @@ const transitions = {
 }
 
 /**
- * A query for the triggers that a table and its partitions or children should have, with the actual `tgenabled` of
- * each. The wanted `state` is a letter of `pg_trigger.tgenabled`: `O` fires for ordinary writes, `R` for those of
- * logical replication, and `A` for all. A trigger whose state is null must not exist. The query needs `root`, which is
- * the rule's table, and `packs`, which is the result of `canUseStatementTriggers`.
+ * A query for the triggers that a table and its partitions or children should have. It ends in a `where`, to which
+ * callers append `and …`. It needs `root`, the rule's table, and `packs`, the result of `canUseStatementTriggers`.
  *
- * The triggers for moved rows are wanted only if every role may call the functions in their conditions (`arePossible`),
- * since they would otherwise make writes fail. A foreign table gets only row triggers.
+ * A row has a trigger's `name`, its `event`, its `level` (all of `referencing … for each … when …`), the wanted
+ * `state`, and the actual `tgenabled`. Both are null for "does not exist", or else a letter: `O` fires for ordinary
+ * writes, `R` for those of logical replication, and `A` for all. A foreign table gets only the trigger `row`.
+ *
+ * | trigger                      | state with `packs`                           | without |
+ * | ---------------------------- | -------------------------------------------- | ------- |
+ * | `row`                        | `R`, or `A` on a partitioned table           | `A`     |
+ * | `truncate`                   | `A`                                          | `A`     |
+ * | `insert`, `update`, `delete` | `O`                                          | null    |
+ * | `merge`, `leave`, `enter`    | `O` on a partitioned table, or else null     | null    |
+ *
+ * The last three also need every role to be allowed the functions in their conditions (`arePossible`), since they would
+ * otherwise make writes fail. Partitions get `leave` and `enter` too.
  */
 export const wantedOf = ({ clause, name }: Subject, packs = "packs"): string => {
   const ofStatement = (event: keyof typeof transitions) =>
@@ -99,23 +108,30 @@ export const locks = (table: string, subject: Subject, more = ""): string => `
   ) as changes order by member <> root`
 
 /**
- * The condition that {@link create} would change nothing. It needs `root` and `packs`. One difference is tolerated: a
- * row trigger in state `O` that should be `A`, on a partition or on a table that has partitions. Before PostgreSQL 15,
- * only a superuser can switch such a trigger.
+ * The condition that the trigger `row` is in state `O` and should be `A`, but cannot be switched. Before PostgreSQL 15,
+ * only a superuser can do that on a partition, or on a table that has partitions.
  */
-export const areCurrent = (subject: Subject): string => `not exists (${wantedOf({ ...subject, clause: () => "null" })}
-    and tgenabled::text is distinct from state and (tgenabled = 'O' and state = 'A' and level = 'for each row'
+const isTolerated = `tgenabled = 'O' and state = 'A' and level = 'for each row'
       and current_setting('server_version_num')::int < 150000 and current_setting('is_superuser') = 'off'
       and case when member = root then relkind = 'p' and exists (select from pg_inherits where inhparent = root)
-        else relispartition end) is not true)`
+        else relispartition end`
+
+/** The condition that {@link create} would change nothing. It needs `root` and `packs`. */
+export const areCurrent = (subject: Subject): string => `not exists (${wantedOf({ ...subject, clause: () => "null" })}
+    and tgenabled::text is distinct from state and (${isTolerated}) is not true)`
+
+const isMissingOrUnwanted = "(state is null) = (tgname is not null)"
+
+/** PostgreSQL copies each trigger that is `for each row` from a table to its partitions. */
+const isNoCopy = `(member = root or not relispartition or not level ^@ 'for each row')`
 
 /**
  * PL/pgSQL that creates the rule's triggers. It changes only what is not as it should be, so that a second run locks no
  * table. It uses the variables `root`, `packs` and `step`.
  *
  * The first loop drops the row triggers that partitions have of their own. The second creates the missing triggers and
- * drops the unwanted ones, except for the row triggers of partitions, which PostgreSQL copies from the parent. The
- * third puts each trigger into its wanted state.
+ * drops the unwanted ones, except for the copies that partitions get. The third puts each trigger into its wanted
+ * state.
  */
 export const create = (subject: Subject): string => {
   const ofRows = (["row", "leave", "enter"] as const).map(subject.name)
@@ -131,7 +147,7 @@ export const create = (subject: Subject): string => {
     execute format('drop trigger if exists %I on %s', step.tgname, step.member);
   end loop;
   for step in ${wanted}
-    and (state is null) = (tgname is not null) and (member = root or not relispartition or not level ^@ 'for each row')
+    and ${isMissingOrUnwanted} and ${isNoCopy}
   loop
     if step.state is null then
       execute format('drop trigger if exists %I on %s', step.name, step.member);
