@@ -70,8 +70,8 @@ const holdersFor = (condition: string) => `holders (origin, holder) as (
   )`
 
 /**
- * A CTE of the functions that have a holder among their types. One `gives` it if it is the last of those types, which
- * is the result's, or that of an output parameter.
+ * A CTE of the functions that have a holder among their types. One `gives` it if that is the type of an output
+ * parameter, or the last type, which is the result's.
  */
 const uses = `uses as (
     select origin, p.oid, proname, at > cardinality(${typesOfRoutine}) - 1 or coalesce(proargmodes[at] in ('o', 'b', 't'), false) as gives

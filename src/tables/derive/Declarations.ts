@@ -18,7 +18,7 @@ export class Declarations {
   refusal: Refusal.Refusal | undefined
   /** The tables without a declaration, as `schema.table`. */
   readonly unlisted = new Set<string>()
-  /** A column that is read although each declaration of its table ignores one that is, as `table.column`. */
+  /** An ignored column that is read, as `table.column`, if each declaration of its table has such a column. */
   ignored: string | undefined
   readonly #listed: Listed
   readonly #readsXmin: boolean

@@ -33,9 +33,8 @@ export interface Patched {
 
 /**
  * Makes the function that listens to a client's errors during a wait for the outbox. Without that wait, the caller
- * might
- * have released or ended the client by then, so it has no listener of its own, and a lost connection would end the
- * process. After an error the listener stays, since pg reports a lost connection twice.
+ * might have released or ended the client by then, so it has no listener of its own, and a lost connection would end
+ * the process. After an error the listener stays, since pg reports a lost connection twice.
  */
 export const listeningTo = (client: Client) => {
   let [waits, hasFailed] = [0, false]

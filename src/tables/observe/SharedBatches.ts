@@ -1,7 +1,7 @@
 /**
  * Attributes the statements of a `RequestResolver`'s batch to every load (a computation of a cached value) that the
  * batch answers, so that each depends on the rows that were read. It serves the loads under `Outbox.layer`, as
- * `Waits.ts` serves those of `PgCache`. A load's **recording** is the log of its statements.
+ * `BatchAnswers.ts` serves those of `PgCache`. A load's **recording** is the log of its statements.
  *
  * Say loads A and B each request a user, and one batch fetches both. Effect runs it with A's context, so only A records
  * its statement. When B gets its answer, it copies A's statements. B's result is not cached if A's recording is

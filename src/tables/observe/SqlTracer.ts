@@ -25,8 +25,7 @@ const connectionWaits = new WeakMap<object, () => void>()
 
 /**
  * Excuses the waits that belong to no statement of the user's: that for a transaction's connection, which ends with the
- * span of `BEGIN`,
- * and those for `BEGIN`, `COMMIT` and the like. The rest of the transaction's span is the user's code.
+ * span of `BEGIN`, and those for `BEGIN`, `COMMIT` and the like. The rest of the transaction's span is the user's code.
  */
 const onSpan = (span: Tracer.Span, fiber: AnyFiber): void => {
   if (span.name === "sql.transaction") {

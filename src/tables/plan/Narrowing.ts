@@ -91,7 +91,7 @@ export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, s
   ): ReadonlyArray<Value> | undefined => {
     if (operand._tag !== "Column") return [operand]
     const { column } = operand
-    // Equal values have equal texts only if both are integers, UUIDs or texts.
+    // Equal values are sure to have equal texts only if both are of the same kind.
     if (column.kind !== target.kind) return undefined
     const at = output.indexOf(column.text)
     if (at >= 0 && onlyAddsColumns(target.scan, column.scan)) return [{ _tag: "Output", at }]

@@ -45,8 +45,8 @@ export interface Words {
 const [encoder, nameBytes] = [new TextEncoder(), new Uint8Array(63)]
 
 /**
- * The spelling in which names are compared: in lower case, and cut to 63 bytes as PostgreSQL cuts them. A character has
- * three bytes at most, so a name of under 21 needs no cut.
+ * The spelling in which names are compared: in lower case, and cut to 63 bytes as PostgreSQL cuts them. A UTF-16 unit
+ * takes three bytes at most, so a name of under 21 units needs no cut.
  */
 export const keyOf = (name: string): string =>
   (name.length < 21 ? name : name.slice(0, encoder.encodeInto(name, nameBytes).read)).toLowerCase()

@@ -9,7 +9,7 @@
  * | `done`, `last`         | an attempt runs the steps after `done`, up to `last`                                   |
  * | `tables`, `exclusive`  | the tables that it must lock, and those of them whose readers must wait too            |
  * | `contested`            | the tables that earlier attempts did not get, the latest first                         |
- * | `patience`, `blockers` | the milliseconds that it may wait, and the transactions that outlasted the last wait   |
+ * | `patience`, `blockers` | the milliseconds that it may wait, and the transactions that outlasted such a wait     |
  * | `wanted`               | a scratch record, for the row of any query                                             |
  */
 import { dollarQuoted } from "../declare/Quote.ts"
