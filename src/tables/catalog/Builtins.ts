@@ -5,10 +5,9 @@
 
 const oneOf = (...names: ReadonlyArray<string>) => new RegExp(`^(?:${names.join(" ").replaceAll(" ", "|")})$`)
 
-/** The keywords that give the present time. */
 export const timeKeyword = oneOf("current_date current_time current_timestamp localtime localtimestamp")
 
-/** The functions that give or use the present time. `age` uses it only with one argument. */
+/** `age` uses the present time only with one argument. */
 export const timeFunction = oneOf("now age timeofday (?:clock|statement|transaction)_timestamp")
 
 /** The functions that depend only on their arguments, the session's settings and what the catalog version covers. */
@@ -24,5 +23,4 @@ export const harmless = oneOf(
 /** The harmless functions in C of the extensions `unaccent`, PostGIS and `pg_trgm`. */
 export const harmlessInC = oneOf("unaccent st_asgeojson (?:strict_)?(?:word_)?similarity(?:_commutator)?_op")
 
-/** The system columns that change without a write. */
 export const physicalColumn = oneOf("ctid xmax cmin cmax")

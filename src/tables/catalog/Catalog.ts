@@ -31,7 +31,6 @@ export class Catalog {
   readonly answer: Omit<Answer, "relations" | "routines" | "types" | "origins">
   /** The oids of the tables given to the cache (`listed`) that have row-level security enabled. */
   readonly secured: ReadonlyArray<number>
-  /** The carriers that are operators. */
   readonly carryingOperators: ReadonlyArray<Carrier>
   readonly #carriers: ReadonlyMap<string, ReadonlyArray<Carrier>>
   readonly #looseColumns: ReadonlyMap<number, ReadonlyArray<readonly [relation: number, column: string]>>
@@ -78,10 +77,7 @@ export class Catalog {
     return this.#carriers.get(word) ?? []
   }
 
-  /**
-   * What can produce and consume a value of a user's type. A statement that uses nothing that produces one cannot call
-   * an overload for that type, so a volatile overload need not keep it out of the cache.
-   */
+  /** What can produce and consume a value of a user's type, by which overloads for that type are ruled out. */
   usageOf(type: number): TypeUsage | undefined {
     return this.#origins.get(type)
   }
@@ -126,7 +122,6 @@ export class Catalog {
     })
   }
 
-  /** The tags of all words. */
   get tags(): ReadonlySet<string> {
     if (this.#allTags !== undefined) return this.#allTags
     const relations = [...this.#relations.keys()]

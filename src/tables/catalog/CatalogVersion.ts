@@ -7,7 +7,6 @@
 /** The condition that an object is a user's or an extension's, and not built in: it was made after `initdb`. */
 export const isUserDefined = (oid = "oid"): string => `${oid} >= 16384`
 
-/** An expression for a hash of some rows of the catalog. */
 export const hashOf = (rows: string, text = "xmin::text"): string =>
   `(select sum(hashtextextended(${text}, 0)) from ${rows})`
 
@@ -68,7 +67,6 @@ export const versionOfRelation = `case when c.relkind <> 'm' and c.oid in (${wat
 const lists = `select temporary, array(${watchedRelations} except select unnest(temporary)) as watched
   from (select array(select oid from pg_class where relpersistence = 't') as temporary offset 0) as lists offset 0`
 
-// Each of these hashes changes with the DDL on what it is named after.
 const schemas = hashOf(`pg_namespace where nspname !~ '^pg_'`)
 const functions = hashOf(`pg_proc where ${isUserDefined()}`)
 const inheritance = hashOf("pg_inherits")
@@ -96,7 +94,6 @@ const usesOfFunctions =
   hashOf(`pg_depend where refclassid = 'pg_proc'::regclass and ${isUserDefined("refobjid")} and objid <> all (temporary
     || array(select oid from pg_attrdef where adrelid = any (temporary)) || array(select oid from pg_constraint where conrelid = any (temporary)))`)
 
-/** An expression for the catalog version. */
 export const version = `(select concat_ws(' ', ${[
   unnamed,
   viewsAndRules,

@@ -17,7 +17,7 @@ interface Names {
   readonly operators: ReadonlyArray<string> | null
 }
 
-/** The ways in which a statement can get or use a value of a user's type. The members are those of the query's JSON. */
+/** The ways in which a statement can get or use a value of a user's type. */
 export interface TypeUsage {
   readonly oid: number
   /** The oids of the type itself, and of the arrays, domains, ranges and rows that contain it. */
@@ -36,10 +36,9 @@ export interface Signature {
   readonly isVariadic: boolean
 }
 
-/** The condition that another function has the name of the row `p` of `pg_proc`. */
 const isOverloaded = "exists (select from pg_proc as other where other.proname = p.proname and other.oid <> p.oid)"
 
-/** An expression for the {@link Signature} of that row. It is null unless it is a plain function with overloads. */
+/** An expression for the {@link Signature} of the row `p` of `pg_proc`, if that is a plain function with overloads. */
 export const signature = `case when prokind = 'f' and ${isOverloaded} then json_build_object('types', proargtypes::oid[]::bigint[],
   'required', pronargs - pronargdefaults, 'isVariadic', provariadic <> 0) end`
 

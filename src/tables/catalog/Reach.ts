@@ -37,8 +37,8 @@ export interface Reach {
   readonly routines: Set<Routine>
   /**
    * The traits of the types that it names, or that its functions and operators use. A **trait** says that a cast to the
-   * type may change a value, or that its collation calls different texts equal. A condition such as `name = 'a'` may
-   * then match rows with other values too.
+   * type may change a value, or that its collation calls different texts equal, so that `name = 'a'` may match other
+   * values too.
    */
   readonly traits: Set<Trait>
   /** The tables that it may read although the plan does not show how. */
@@ -94,7 +94,6 @@ const computedBound = new RegExp(String.raw`${anyBound.source}(?!\s+\$?\d+\s*(?:
  */
 const testKeyword = /\b(?:in|any|some|all)\b(?!\s*\(\s*(?:\$?\d|'|array\b)|\s+select\b)|\brow\b/i
 
-/** Matches the words by which a function reads its session's state. */
 const sessionWord = /^(?:current_\w+|session_user|pg_has_role|localtime\w*)$/
 
 /** A call whose routine is visited once it `mayRun`. That may turn true as more of the statement is seen. */
@@ -225,7 +224,6 @@ class Search {
     }
   }
 
-  /** Whether a word may resolve to this overload. */
   #mayResolve({ signature }: Routine, word: Words.Word, words: ReadonlyArray<Words.Word>, caller: Caller | undefined) {
     if (signature === null) return true
     // Only a `typed` argument can rule an overload out. A string or a placeholder fits any type, but in a function's
@@ -331,7 +329,6 @@ export const within = (
   return new Search(catalog, isSearched, hasNoTimeLiteral).run(statement, types)
 }
 
-/** The operators for which a keyword may stand. */
 const operatorsOfKeyword: ReadonlyMap<string, string> = new Map([
   ...["in", "using", "natural", "case", "nullif", "distinct"].map((word) => [word, "= <>"] as const),
   ["between", "<= >="],

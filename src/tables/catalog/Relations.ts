@@ -1,7 +1,7 @@
 /**
  * The query that reads the relations and functions of PostgreSQL's system catalog as one JSON value, and the types of
- * that answer. The cache works out from a statement's `EXPLAIN` plan which rows a cached result depends on. The catalog
- * tells it what the plan hides, such as the tables that a function reads, and which equalities in it can be trusted.
+ * that answer. They tell what a statement's `EXPLAIN` plan hides, such as the tables that a function reads, and which
+ * equalities in it can be trusted.
  *
  * A **listed** table is one that the user has given to `PgCache.layer` or `Outbox.layer` ("the layer"), so that
  * triggers record its changes.
@@ -182,7 +182,6 @@ const relationVersion = `concat_ws(' ', c.oid, ${versionOfRelation}, nspname, n.
       ${hashOf("pg_rewrite where ev_class = c.oid")}, ${hashOf("pg_policy where polrelid = c.oid")},
       case when ${isUserDefined("c.oid")} and (listed is not null or relkind = 'v') then ${hashOf("pg_attribute where attrelid = c.oid")} end)`
 
-/** The {@link Relation}s. */
 const relations = `select json_agg(json_build_object('oid', c.oid::bigint, 'schema', nspname, 'name', relname, 'kind', relkind,
     'listed', listed, 'children', children,
     'isOfExtension', listed is null and relkind = 'r'

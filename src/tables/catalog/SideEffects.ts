@@ -45,5 +45,4 @@ const code = `select json_agg(json_build_object('table', owner::bigint, 'source'
     where ${isUserDefined("refobjid")} and lanname not in ('c', 'internal') and prorettype <> 'trigger'::regtype
   ) as code (owner, source)`
 
-/** An expression for the {@link SideEffects}. */
 export const query = `json_build_object('cascades', (${cascades}), 'code', (${code}))`

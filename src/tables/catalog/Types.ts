@@ -28,7 +28,6 @@ export interface Types {
 
 const attributes = `pg_attribute join pg_class as c on c.oid = attrelid and ${isUserDefined("attrelid")} and attnum > 0 and not attisdropped`
 
-/** An expression for the {@link Types}. */
 export const query = `(with recursive traits (type, trait) as (
     select oid, 'converts' from pg_type where ${isUserDefined()} and typtype = 'd'
       and not (typbasetype = any ('{text, varchar}'::regtype[]) and typtypmod < 0)

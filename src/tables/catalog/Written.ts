@@ -11,7 +11,6 @@ import type { Catalog } from "./Catalog.ts"
 import * as Reach from "./Reach.ts"
 import type { Relation } from "./Relations.ts"
 
-/** The first words of the statements that it can follow. */
 const followed = /^(?:select|values|table|with|insert|update|delete|merge|call|show|savepoint|release)$/
 
 /** The tables that a statement may write, or undefined if that may be any. */
@@ -24,7 +23,6 @@ export const by = (catalog: Catalog, statement: string): ReadonlySet<Relation> |
   // `write` and `visit` give false if they meet something that they cannot follow. `assigned` has the updated columns:
   // it is empty for an insert, and undefined if any column may change or a row may be deleted.
   const write = (target: Relation, assigned: ReadonlySet<string> | undefined): boolean => {
-    // The family is the table, its partitions, and all tables that inherit from it.
     const family = catalog.familyOf(target)
     const sources = (code ?? []).filter(({ table }) => table === 0 || family.some(({ oid }) => oid === table))
     // An update counts as changing any column if a trigger may change a key, or if the row may move to another
@@ -50,8 +48,7 @@ export const by = (catalog: Catalog, statement: string): ReadonlySet<Relation> |
     const withTables = [text, ...tables.map(({ name }) => identifier(name))].join("\n;")
     if (visited.has(withTables)) return true
     visited.add(withTables)
-    // `targets` are the tables that the text writes itself. `routines` are the functions that it reaches, and `changes`
-    // is what those may change in the session.
+    // `changes` is what the functions that the text reaches may change in the session.
     const [targets, { changes, routines }] = [Targets.of(text), Reach.of(catalog, withTables)]
     if (targets === undefined || changes.length > 0) return false
     for (const { assigned, name } of targets) {

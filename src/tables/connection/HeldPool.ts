@@ -20,8 +20,8 @@ interface Reservation {
 }
 
 /**
- * Gives the wrapped pool, whose `use` runs a function with a connection. It holds nothing once the scope has closed.
- * `run` runs the release of an idle connection, which a timer starts outside any fiber.
+ * The wrapped pool holds nothing once the scope has closed. `run` runs the release of an idle connection, which a timer
+ * starts outside any fiber.
  */
 export const make = Effect.fnUntraced(function* (
   pool: Pool,

@@ -1,8 +1,7 @@
 /**
  * A table that the user gives to `PgCache` by its name alone, without columns. Its migration finds the keys and indexed
- * columns, and the trigger records only digests of their values, since any of them may be secret. A cached result has
- * a tag, a label by which a write invalidates it, for each digest that it depends on. The names and the digests are a
- * stored format.
+ * columns, and the trigger records only digests of their values, since any of them may be secret. A cached result has a
+ * tag for each digest that it depends on. The names and the digests are a stored format.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import * as FeatureTests from "../../core/runtime/FeatureTests.ts"
@@ -20,7 +19,6 @@ export const make = (name: string): DeclaredTable.Table => {
   const dot = name.indexOf(".")
   const [schema, table] = [dot < 0 ? undefined : name.slice(0, dot), name.slice(dot + 1)]
   const declared = DeclaredTable.make(table, {}, { schema })
-  // `all` stands for all rows of the table. It has the table's quoted name, and the `name` of its declaration.
   const { all } = declared
   // The name hashes two lists. The first is as for any declaration: the table's tag, and the name of its cache, of
   // which it has none. An ordinary second list begins with the quoted name, so the `""` keeps the two kinds apart.
@@ -34,7 +32,6 @@ export const nameOf = (column: string): string => `digest(${column})`
 /** A digest has so many hexadecimal digits. Two values with the same one only share their invalidations. */
 const digits = 16
 
-/** An expression for the digest of a text. */
 export const digestIn = (text: string): string => `left(${Secrets.hashed(text)}, ${digits})`
 
 let sha256: ((text: string) => string) | undefined

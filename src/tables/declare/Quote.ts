@@ -1,7 +1,4 @@
-/**
- * Quoting for SQL. DDL statements take no parameters, so every name and text in them goes through one of these
- * functions.
- */
+/** Quoting for SQL. DDL takes no parameters, so every name and text in it goes through one of these functions. */
 
 export const identifier = (name: string): string => `"${name.replaceAll('"', '""')}"`
 

@@ -39,12 +39,10 @@ export const ofTable = (schema: string | undefined, table: string): string =>
 export const keysOfAllReaders = ({ schema, table }: Rule): ReadonlyArray<string> =>
   ofAllReaders(ofTable(schema, table)).map(ReservedKeys.tag)
 
-/** The tag that each reader of a `where` has. */
 export const ofUnknownRows = (table: string): string => `${table}/`
 
 const ofColumn = (table: string, column: string) => `${table}/${encodeURIComponent(column)}`
 
-/** What a tag has in place of a value that is null. */
 const ofNull = "\\N"
 
 const ofValue = (column: string, value: string | null) => `${column}=${value?.slice(0, maxValueLength) ?? ofNull}`
@@ -79,17 +77,13 @@ export const expired = (table: string, row: Json, secrets: ReadonlyArray<string>
   return tags
 }
 
+const withoutValue = (tag: string) => tag.split("=", 1)[0] ?? tag
+
 /**
  * Replaces the tags of a column's values by the tag of the whole column, if there are more than `maxValues` or that
  * tag is in the list anyway. It also works on the tags' keys.
  */
 export const collapse = (tags: ReadonlyArray<string>): ReadonlyArray<string> => {
-  const byColumn = new Map<string, Array<string>>()
-  for (const tag of tags) {
-    const [column = tag] = tag.split("=", 1)
-    const some = byColumn.get(column) ?? []
-    byColumn.set(column, some)
-    some.push(tag)
-  }
+  const byColumn = Map.groupBy(tags, withoutValue)
   return [...byColumn].flatMap(([column, some]) => (some.length > maxValues || some.includes(column) ? column : some))
 }

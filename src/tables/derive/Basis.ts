@@ -1,8 +1,7 @@
 /**
- * The cache analyses a statement's query plan to learn which rows the statement reads, and keeps the result. The
- * **basis** of such a cached plan is a hash of all in PostgreSQL's catalog that the plan may depend on. After DDL, a
- * plan is kept if its basis is the same. So after `alter table users add age int`, only the statements that use `users`
- * are planned again.
+ * The **basis** of a cached query plan is a hash of all in PostgreSQL's catalog that the plan may depend on. After DDL,
+ * a plan is kept if its basis is the same. So after `alter table users add age int`, only the statements that use
+ * `users` are planned again.
  */
 import * as Sha256 from "../../core/model/Sha256.ts"
 import type { Catalog } from "../catalog/Catalog.ts"
@@ -30,7 +29,6 @@ export const make = (catalog: Catalog, listed: Listed): ((reach: Reach) => strin
   // Loose columns have a collation under which different texts are equal. `recordedOf` gives the columns whose values
   // the cache's triggers record with each change.
   const describe = (one: Relation) => [one, catalog.isChild(one), catalog.looseColumnsOf(one), listed.recordedOf(one)]
-  // A family is a table and all that inherit from it, such as its partitions.
   const hashOfFamily = (root: Relation) =>
     familyHashes.getOrInsertComputed(root, () => hashOf(catalog.familyOf(root).map(describe)))
   // `unnamed` changes with whatever a statement may depend on without naming it.

@@ -62,7 +62,6 @@ export interface Controls {
   readonly isOnServer: (source: Source) => Effect.Effect<boolean | undefined>
   /** Reads the catalog if its version has changed. A load that begins before the first call is refused. */
   readonly refresh: Session.Query<void>
-  /** The version of the catalog that it has read, if it has. */
   readonly version: () => string | undefined
   /** Replaces a `refresh`, if the caller knows that the catalog was still current at this monotonic time. */
   readonly renew: (time: number) => void

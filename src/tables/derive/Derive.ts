@@ -94,7 +94,6 @@ interface Load {
   readonly covered: ReadonlySet<string> | undefined
 }
 
-/** A {@link Derived} while the statements are added to it. */
 type Draft = { -readonly [Name in keyof Derived]: Mutable<Derived[Name]> }
 type Mutable<A> = A extends ReadonlyArray<infer Item> ? Array<Item> : A
 
@@ -127,9 +126,7 @@ const addDefinitions = (derived: Draft, { catalog, plan }: Planned, load: Load):
   }
 }
 
-/**
- * Adds a statement's rows. Its plan has equalities such as `org = $1`, which this fills with the values of this run.
- */
+/** Fills the plan's equalities, such as `org = $1`, with the values of this run. */
 const addRows = (derived: Draft, { plan, shape, statement }: Planned, load: Load, requests: Requests): void => {
   // A plan has two sets of scans. The first takes join keys from the statement's own result, which saves a key lookup,
   // but is of no use if the result's values are unknown.
@@ -200,7 +197,6 @@ export const make = (options: Options): Deriver => {
     return Effect.succeed(all)
   }
 
-  /** Runs the key lookups now, in place of deferring them, and adds their rows. */
   const withLookups = (derived: Derived, deadline: number): Effect.Effect<Derived> =>
     Effect.map(
       Effect.forEach(derived.lookups, (lookup) => lookup.run(deadline, RealTime.now() + queueTime)),

@@ -1,8 +1,8 @@
 /**
- * Tells which rows a cached result depends on, by filling the equalities of its query plan with the values of one run
- * of its statement: `org = $1` with the parameter 7 becomes the text `"7"`. Triggers record a changed row's values as
- * texts, so the spelling must be exactly theirs. If that is uncertain, as for `"007"`, the equality gets no values, and
- * does not restrict the rows that the result depends on.
+ * Fills the equalities of a query plan with the values of one run of its statement: `org = $1` with the parameter 7
+ * becomes the text `"7"`. Triggers record a changed row's values as texts, so the spelling must be exactly theirs. If
+ * that is uncertain, as for `"007"`, the equality gets no values, and does not restrict the rows that the result
+ * depends on.
  */
 import * as ColumnKinds from "../declare/ColumnKinds.ts"
 import type { Shape } from "../text/Shape.ts"

@@ -22,7 +22,6 @@ export interface Answer {
   readonly text: string
   /** The top node of its plan. A second one is of an equivalent statement, whose plan may show more conditions. */
   readonly roots: ReadonlyArray<Roots.Root>
-  /** The result of {@link factsOf}. */
   readonly facts: Pick<Catalog["answer"], "server" | "version" | "schemas"> &
     Pick<Explained, "secured" | "kinds" | "areTexts">
   readonly extensionPrefixes: ReadonlyArray<string>

@@ -32,13 +32,11 @@ export const limits = {
    * milliseconds. Rows seldom become fewer.
    */
   pause: 300_000,
-  /** The capacity for the fingerprints of those steps, in characters. */
+  /** The capacity for the SQL of those steps, in characters. */
   room: 1_000_000
 }
 
-/**
- * For each pool, the steps that have overflowed, by their SQL (fingerprint), with the monotonic time of their next try.
- */
+/** For each pool, the steps that have overflowed, by their SQL, with the monotonic time of their next try. */
 const pausedSteps = new WeakMap<Source, Lru<string, number>>()
 
 const makePausedSteps = () => new Lru<string, number>(Infinity, limits.room, (key) => key.length + 100)

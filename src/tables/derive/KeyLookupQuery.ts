@@ -59,7 +59,6 @@ interface Step {
   readonly indexed: ReadonlyArray<Equality>
 }
 
-/** The column of a step that tells whether a row passes its filter. */
 const passes = "ghostdb_passes"
 
 /**

@@ -27,7 +27,6 @@ export class Listed {
     return (listed ?? []).flatMap((at) => this.#tables[at] ?? [])
   }
 
-  /** The columns that the triggers of a relation's declarations record. */
   recordedOf(relation: Relation): ReadonlyArray<ReadonlySet<string> | undefined> {
     return this.declarationsOf(relation).map(({ all }) => this.#columnsOf(all.table))
   }

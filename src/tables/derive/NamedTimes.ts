@@ -27,7 +27,6 @@ export interface Parameters {
   readonly areTexts: ReadonlyArray<boolean | null>
 }
 
-/** For a statement of which nothing is known: no placeholder is sure to stay a text. */
 export const unknown: Parameters = { hasCast: false, areTexts: [] }
 
 /** An SQL condition for whether the type with this oid holds only texts, and never reads one as a time. */

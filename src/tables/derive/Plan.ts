@@ -99,9 +99,7 @@ const refusalOfNode = ({ "Node Type": type, "Relation Name": name }: Node): Refu
 const isRenamed = ({ Alias = "" }: Node, { calls }: Reach) =>
   [Alias, Alias.replace(/_\d+$/, "")].some((alias) => calls.has(keyOf(alias)))
 
-/**
- * The scans of listed tables, each with its table's declarations, and with the columns that it reads if they are known.
- */
+/** The scans of listed tables, each with its table's declarations, and with the columns that it reads if known. */
 const scansOf = (catalog: Catalog, reach: Reach, { avoidsLookups, root }: Explained, declarations: Declarations) => {
   const { printsTests } = catalog.answer
   const [usedBy, readsAll] = [UsedColumns.make(root, reach, printsTests), ReadColumns.areUnknown(catalog, reach)]

@@ -12,7 +12,6 @@ import { driverErrorOf } from "../connection/Pool.ts"
 import { dollarQuoted, literal } from "../declare/Quote.ts"
 import type { Settings, Source } from "./Statement.ts"
 
-/** The signature of the function with this quoted name. */
 export const signatureOf = (name: string): string => `${name}(json, json, json)`
 
 /** The name of the statement that the function prepares. */

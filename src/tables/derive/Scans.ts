@@ -5,9 +5,8 @@
  * up**: read from another scan's rows by a further query, the key lookup.
  *
  * The template's `Scan`, `Term` and `Equality` are copies of those in `Nodes` and `Terms` without the plan's nodes,
- * since the cache's entries may hold them. The result, `Rows`, describes some rows of a table: `also` has further
- * equalities that they all match, `reads` the columns whose updates count, and `cause` explains their breadth to a
- * user.
+ * since the cache's entries may hold them. In the resulting `Rows`, `also` has further equalities that they all match,
+ * `reads` the columns whose updates count, and `cause` explains their breadth to a user.
  */
 import type { Plain } from "../declare/ColumnKinds.ts"
 import { maxWhereValues, noneOf, type Rows, type Table } from "../declare/DeclaredTable.ts"
@@ -55,7 +54,6 @@ export interface Scan {
   readonly whole: Rows
   /** Its rows are those that match one of these terms. If that is undefined, they are the `whole` table. */
   readonly terms: ReadonlyArray<Term> | undefined
-  /** The equalities of all its terms. */
   readonly equalities: ReadonlyArray<Equality>
   /** Whether only a key lookup can tell its rows. */
   readonly needsLookup: boolean

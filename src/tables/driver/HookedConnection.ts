@@ -34,7 +34,6 @@ export interface Lending {
   readonly lease: () => Promise<Lease>
   /** The callers of its pool. It is absent for a connection outside a pool. */
   readonly activity?: PoolActivity
-  /** Is told of each wait for the outbox. */
   readonly onWait?: (wait: Promise<void>) => void
 }
 
@@ -46,8 +45,7 @@ interface Holder {
 export class HookedConnection implements Sender, Lendable {
   readonly #writer: Writer
   readonly #lending: Lending | undefined
-  // Three parties follow the open transaction, each for its own question.
-  /** For commits: has it written, so that its commit must wait? */
+  /** For commits: has the open transaction written, so that its commit must wait? */
   readonly #writes: ConnectionWrites
   /** For reads of the cache: which code runs inside it, and must see its uncommitted writes? */
   readonly #forReads: TransactionSteps
@@ -174,7 +172,6 @@ export class HookedConnection implements Sender, Lendable {
     return wait
   }
 
-  /** Lends the connection to the outbox, unless it is in a transaction or is lent already. */
   borrow(): Promise<Lease> | undefined {
     if (this.#lending === undefined || this.isInTransaction || this.isLent) return undefined
     const { lease, lender } = this.#lending

@@ -52,7 +52,6 @@ export const flagCheckout = (): Checkout => ({
 
 export class OpenTransaction implements DriverTransactions.Open {
   readonly isTracked: boolean
-  /** True if any caller may be inside, with or without the flag. */
   isOfAll = false
   /**
    * Counts the statements that other callers' loads have sent in it without its flag. A load during which this grows
@@ -68,11 +67,9 @@ export class OpenTransaction implements DriverTransactions.Open {
   readonly outcome = Deferred.await(this.#ended)
   /** The last query that was sent, until its answer. */
   #runningQuery: Statement | undefined
-  /** The flags that mark code as inside this transaction. */
   readonly #flags: Array<Flags.Flag> = []
   /** The flag that this object has made itself, for code that had none. */
   #ownFlag: Flags.Flag | undefined
-  /** The driver that the transaction runs on. */
   readonly #writer: Writer
   /** The loads inside which the transaction was begun. For them, its writes are their own, not another caller's. */
   readonly #ownLoads = Callers.loads()
@@ -121,7 +118,6 @@ export class OpenTransaction implements DriverTransactions.Open {
     return flag
   }
 
-  /** The flag for the calling code, if that needs one. */
   #flagOfCaller(): Flags.Flag | undefined {
     if (this.#ownLoads.length > 0 || this.hasCaller) return undefined
     this.#ownFlag ??= this.#addFlag(new Flags.Flag())

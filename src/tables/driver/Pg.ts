@@ -69,7 +69,7 @@ export const ofClient = (client: Checkouts.Client, usage: Usage): Hooked => {
     // `end` must not overtake the statements that are queued during a loan.
     end: (...parts: Array<unknown>) => whenFree(connection, () => Object(client).end(...parts))
   })
-  // Tells `Transactions` that this client's commits wait for the outbox already, so that it need not wait again.
+  // Tells `Transactions` that this client's commits wait for the outbox already.
   WrappedClients.add(proxy, connection)
   // The errors of a shared client are the application's, which may rely on them to end the process.
   void usage.wrapped.then(() => client.off("error", ignore))

@@ -37,7 +37,6 @@ export const withClient = (pool: Pool, use: ConnectCallback): undefined => {
   )
 }
 
-/** Makes the proxy's `connect`, in its forms with a promise and with a callback. */
 export const wrap = (pool: Pool, patchedOf: (client: PoolClient) => Patched) => (callback?: Query.Callback) => {
   // The caller's async context gets a flag, by which the cache knows the code that runs in this connection's
   // transaction. A value that it is computing would not be cached after an unexplained wait, so this wait is declared.

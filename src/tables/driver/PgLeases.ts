@@ -88,7 +88,6 @@ export const ofOwn = (
   const lease: Lease = {
     query,
     prepared: isShared ? undefined : { processId: client.processID, query: prepared },
-    // The outbox may keep the connection for a moment between two queries only if the pool has others.
     mayBeHeld: !isShared && poolSize > 1,
     abandon: () => client.end(ignore),
     release

@@ -82,8 +82,7 @@ export const hook =
     // While no transaction is open, a pool's callback needs the caller's context only for the sake of loads.
     const onAnswer = kind === "pool" && DriverTransactions.open.size === 0 ? Callers.bound(callback) : bound(callback)
     return sender.runOrQueue(() => {
-      // If there is a completion hook, it is told of the statement's end. It may give a promise that resolves once the
-      // entries of what was committed are invalidated, and the callback waits for that.
+      // A completion hook may give a promise of the invalidation, which the callback then waits for.
       const completionHook = sender.observe(statement)
       if (completionHook === undefined && onAnswer === callback) return void self.query(...parts)
       // Some versions write the callback into the config object, whose own callback the caller may use again.

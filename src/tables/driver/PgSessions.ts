@@ -12,7 +12,6 @@ import * as Observed from "./Observed.ts"
 import { statementOf } from "./PgQuery.ts"
 
 export class PgSessions {
-  /** Stands for the pool, and finds its `Source`. */
   readonly #writer: Writer
   /** The clients that the pool has handed out. Earlier statements are its set-up of each connection, and no change. */
   readonly #handedOut = new WeakSet<object>()
@@ -35,7 +34,6 @@ export class PgSessions {
       if (control === "begin") this.#inTransaction.add(client)
       else if (control !== undefined && this.#inTransaction.delete(client)) source?.undo(client, openTransaction)
     }
-    // This records what the statements set or reset in the session.
     source?.follow(steps, parameters, client, !this.#handedOut.has(client))
   }
 

@@ -10,7 +10,6 @@ import { type CompletionHook, directSender, type Sender } from "./Sender.ts"
 import type { Standstill } from "./Standstill.ts"
 import type { BlockedCallers } from "./TransactionWrites.ts"
 
-/** What is known of the callers of a pool. */
 export interface PoolActivity {
   readonly checkouts: InFlight
   readonly transactions: InFlight
@@ -22,8 +21,7 @@ export interface PoolActivity {
 
 /**
  * Who may be blocked while a write through the pool waits. The write keeps no connection, but its caller may hold one,
- * as in a transaction. No driver tells who owns a checkout or a transaction, so each from before the write counts:
- * `watchEarlier` gives a function that tells whether any of those is still open.
+ * as in a transaction. No driver tells who owns a checkout or a transaction, so each from before the write counts.
  */
 export const blockedCallersOf = ({ hasQueue, checkouts, transactions }: PoolActivity): BlockedCallers => {
   const mayHold = checkouts.watchEarlier()

@@ -9,7 +9,6 @@ export interface Options {
   onclose?: ((id: unknown, ...rest: Array<unknown>) => void) | undefined
 }
 
-/** A reserved connection. */
 export interface Reservation {
   readonly isClosed: () => boolean
   /** Takes each query that is made for this connection. Once the connection has closed, the query fails instead. */

@@ -1,9 +1,9 @@
 /**
  * Runs the cache's own queries, such as those of `Outbox.layer` ("the outbox"), on the application's postgres.js
  * client. A `Lease` is the cache's temporary use of a connection. On the pool, a query and its settings are sent as one
- * text (`atOnce`), which PostgreSQL runs as one transaction.
- * This avoids `reserve` and `begin`, which are not safe in postgres.js 3: `reserve` loses a connection that is
- * reconnecting, and `begin` can leave a connection in a transaction if its pipeline is full.
+ * text (`atOnce`), which PostgreSQL runs as one transaction. This avoids `reserve` and `begin`, which are not safe in
+ * postgres.js 3: `reserve` loses a connection that is reconnecting, and `begin` can leave a connection in a transaction
+ * if its pipeline is full.
  */
 import * as Predicate from "effect/Predicate"
 import { inline } from "../text/Tokens.ts"
@@ -76,7 +76,6 @@ const pause = 5
 
 /** What a lease on the pool needs in order to keep out of the application's way. */
 export interface Sharing {
-  /** Queries wait while this holds. */
   readonly isPaused: () => boolean
   readonly onQuery: (query: object) => void
   /** Whether a query that gets no answer may be cancelled. */

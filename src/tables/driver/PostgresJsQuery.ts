@@ -102,10 +102,7 @@ function stream(query: Query, name: "readable" | "writable", parts: ReadonlyArra
   return callDriver(query, name, parts)
 }
 
-/**
- * The methods that shadow the driver's. `forEach` copies its rows while a cached value is being computed, and `join`
- * makes a new query, which is hooked too.
- */
+/** The methods that shadow the driver's. */
 const methods: Readonly<Record<string, (this: Query, ...parts: Array<never>) => unknown>> = {
   // biome-ignore lint/suspicious/noThenProperty: the query is a promise already
   then(onValue, onError) {
@@ -156,7 +153,6 @@ const methods: Readonly<Record<string, (this: Query, ...parts: Array<never>) => 
 /** The hook's prototype for each class of queries. A program may have several copies of the driver. */
 const prototypes = new WeakMap<object, object>()
 
-/** Makes the hook's prototype. `originOf` adds the members that give a query the recorded stack of its template. */
 const prototypeOver = (base: object): object => {
   const made = Object.create(
     base,

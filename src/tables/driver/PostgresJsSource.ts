@@ -55,7 +55,6 @@ export const textOf = ({ isRawSql, strings, values }: Source, parameters: Array<
   return text
 }
 
-/** Joins the queries of a batch into one `Source` with several statements. */
 export const ofBatch = (queries: ReadonlyArray<unknown>): Source => ({
   strings: ["", ...queries.map(() => "\n;")],
   values: queries,

@@ -26,7 +26,6 @@ export class Traffic implements PoolActivity {
   #running = 0
   /** How many of those are a `COPY`. */
   #copies = 0
-  /** How many queries of the outbox run on the pool. */
   #outboxQueries = 0
   readonly #onEnd = () => {
     this.#running--

@@ -11,7 +11,6 @@ import type { OpenTransaction } from "./OpenTransaction.ts"
 import { cancellable, hook, isTemplate, type Sql } from "./PostgresJsProxy.ts"
 import type { Sender } from "./Sender.ts"
 
-/** Calls the user's body of a transaction or a savepoint. */
 type RunBody = (body: () => unknown) => unknown
 
 const callMethod = (tx: Sql, name: string, parts: ReadonlyArray<unknown>): Promise<unknown> =>

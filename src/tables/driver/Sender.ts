@@ -12,7 +12,6 @@ export interface Statement {
   readonly parameters: ReadonlyArray<unknown>
   /** Gives the text and the parameters as they were sent, for a driver that shows those only with its result. */
   readonly sentWith?: ((result: unknown) => Pick<SentStatement, "text" | "parameters"> | undefined) | undefined
-  /** Gives the columns of the driver's result. */
   outputOf?: ((result: unknown) => Output | undefined) | undefined
   /** Has the rows by the statement's end, if the driver gives them to a callback and leaves them out of its result. */
   readonly rowsSeen?: ReadonlyArray<unknown> | undefined
@@ -68,7 +67,6 @@ export const withCompletionHook = <A>(result: Promise<A>, completionHook: Comple
         }
       )
 
-/** Sends a statement by `run`, which gives it to the driver. */
 export const send = <A>(sender: Sender, statement: Statement, run: () => Promise<A>): Promise<A> =>
   whenFree(sender, () => {
     const completionHook = sender.observe(statement)

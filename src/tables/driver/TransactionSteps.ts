@@ -18,12 +18,8 @@ export class TransactionSteps {
    */
   #servesLoads = false
   #current: OpenTransaction | undefined
-  /** The driver that the connection belongs to. */
   readonly #writer: Writer
-  /**
-   * Notices when a full pool stands still, because a transaction waits for a load that waits for a connection. While it
-   * watches a transaction, each answer on the pool's connections must be reported to it as progress.
-   */
+  /** While it watches a transaction, each answer on the pool's connections must be reported to it as progress. */
   readonly #deadlockDetector: Standstill | undefined
 
   constructor(writer: Writer, deadlockDetector: Standstill | undefined) {
@@ -39,7 +35,6 @@ export class TransactionSteps {
     const before = this.#current
     // Only a pool's connections have a detector.
     if (this.#deadlockDetector === undefined && before === undefined) this.#servesLoads ||= Callers.loads().length > 0
-    // This tells the transaction that it is not idle, and whether some of its writes may be undone.
     before?.onSent(statement)
     let committing: OpenTransaction | undefined
     // A `BEGIN` marks the calling code as inside (`enter`), and makes the transaction known to reads (`open`). Only the

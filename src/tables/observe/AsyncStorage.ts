@@ -78,10 +78,7 @@ const onClose = (): void => {
   if (--openRecordings === 0) shared.listeners.delete(reportRead)
 }
 
-/**
- * Calls `onStore` for each read by a load, apart from a tracer's own, until the load's `recording` (the record of its
- * inputs) closes. If the hook cannot be installed, `refuse` keeps the load's result from being cached.
- */
+/** Calls `onStore` for each read by a load, apart from a tracer's own, until the load's `recording` closes. */
 export const watch = (recording: Recording, onStore: (storage: Storage) => void): void => {
   if (!hook()) recording.refuse("unseen/hook", "AsyncLocalStorage")
   recording.onStore = onStore

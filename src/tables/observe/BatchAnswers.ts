@@ -3,19 +3,9 @@
  * value). Say loads A and B each request a user, and one batch fetches both. It runs with A's context, so only A
  * records its statement. B's value may be cached only if B can copy all that the batch has read.
  *
- * | who answers B's request                                                            | the answer is           |
- * | ---------------------------------------------------------------------------------- | ----------------------- |
- * | a fiber of B that is no batch, and so has interrupted the request                  | unseen                  |
- * | any other fiber that works for no load's batch                                     | foreign                 |
- * | a batch that B has started, with B's context                                       | seen                    |
- * | any other batch, if it has read other services or async-local values than B's      | foreign                 |
- * | or else, one with B's context                                                      | seen                    |
- * | or else, one that A has fully recorded, and that began its work after B's request  | seen, and B copies that |
- * | or else                                                                            | unseen                  |
- *
- * After an **unseen** answer, the value is cached only if the user names its rows by the option `reads`. After a
- * **foreign** one it never is, since the batch may have run as another caller. A load's `reader` records which services
- * and async-local values it reads.
+ * If B can, the answer is **seen**. After an **unseen** one, the value is cached only if the user names its rows by the
+ * option `reads`. After a **foreign** one it never is, since the batch may have run as another caller. A load's
+ * `reader` records which services and async-local values it reads.
  */
 import type * as Fiber from "effect/Fiber"
 import * as Callers from "./Callers.ts"
@@ -23,7 +13,6 @@ import { type FiberState, fiberStates } from "./Waits.ts"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown>
 
-/** Judges the answer that `answerer` gives to the request of `fiber`, whose state is the first argument. */
 export const judge = (
   { blockedAt, waits: own }: FiberState,
   fiber: AnyFiber,
@@ -32,6 +21,7 @@ export const judge = (
   // `host` is the load in whose context the answerer runs.
   const { batch, waits: host } = fiberStates.get(answerer) ?? {}
   if (batch === undefined || host === undefined) {
+    // A fiber outside any batch is taken to have ended the request by interrupting it.
     const isInterrupted = !Callers.isInBatch(answerer)
     // The batch of that request goes on, so other loads must not trust it to have this load's services.
     own.hasLeftBatch ||= isInterrupted

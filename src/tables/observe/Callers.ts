@@ -32,10 +32,7 @@ export const unregister = (load: EnclosingLoads.Load): void => void shared.recor
 /** The running loads that the calling code is a part of. */
 export const loads = (): EnclosingLoads.Loads => EnclosingLoads.ofCaller(Fiber.getCurrent())
 
-/**
- * Whether a fiber works for a `RequestResolver`'s batch, or for a part of one that runs with the services of some of
- * its callers.
- */
+/** Whether a fiber works for a `RequestResolver`'s batch, or for a part of one that has some callers' services. */
 export const isInBatch = (fiber: Watched.AnyFiber): boolean =>
   fiber.getRef(Watched.InBatch) || fiber.getRef(EnclosingLoads.IsPartOfBatch)
 

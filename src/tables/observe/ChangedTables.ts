@@ -17,7 +17,6 @@ export type WrittenBy = (text: string, hasWritten: boolean) => ReadonlyArray<str
 
 const catalogs = perProcess("Observe/catalogs", () => new Set<WrittenBy>())
 
-/** Registers a layer's catalog until the scope closes. */
 export const addCatalog = (writtenBy: WrittenBy): Effect.Effect<void, never, Scope.Scope> =>
   Effect.acquireRelease(
     Effect.sync(() => void catalogs.add(writtenBy)),

@@ -119,7 +119,6 @@ export const follow = (sql: SqlClient.SqlClient): Effect.Effect<void> =>
     patchCompiler(sql.unsafe(""), sql, sourceOf(sql), hasSeveralConnections)
   })
 
-/** The latest transaction that was seen on a connection. */
 interface Latest {
   readonly transaction: Transaction
   /** The client's `[connection, depth]` outside any savepoint, once seen. Each transaction has a new such array. */
@@ -223,7 +222,6 @@ const observed: Statement.Transformer = (statement, constructor, fiber, span) =>
 
 instruments.set(observed, undefined)
 
-/** A transformer of the user's runs first. */
 const transformerAround =
   (outer: Statement.Transformer): Statement.Transformer =>
   (given, ...rest) =>

@@ -27,8 +27,7 @@ export const isPlain = (parse: unknown): boolean => {
  * The returned function gives each row's value in the column at position `at`, or undefined if those are uncertain.
  * `width` is the number of columns that the caller expects in a row, from the query's plan. If the rows have another
  * number, `at` may point at the wrong column: `select a.id, b.id, b.name` has a width of 3, but an object keeps only
- * one `id`, which moves `name` up. Without a `width`, only arrays are read, since they lose no column. An empty result
- * fits any `width`.
+ * one `id`, which moves `name` up. Without a `width`, only arrays are read, since they lose no column.
  */
 export const of = (rows: unknown, isTrusted: (at: number) => boolean): Output | undefined => {
   if (!Array.isArray(rows) || rows.length > maxRows) return undefined

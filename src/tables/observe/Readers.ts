@@ -63,10 +63,7 @@ const isOwn = ({ scriptName }: Frame, top: Frame | undefined): boolean => {
 /** Who reads: a tracer for itself, a program through a tracer, or a program directly. */
 type Reader = "tracer" | "through" | "direct"
 
-/**
- * Finds the reader in the frames of a stack, the innermost first. Gives undefined if more frames are needed.
- * `isWholeStack` says that there are no more.
- */
+/** The innermost frame comes first. Gives undefined if more frames are needed. */
 const readerIn = (frames: ReadonlyArray<Frame>, isWholeStack: boolean): Reader | undefined => {
   /** The outermost function of the tracer so far. */
   let entry: string | undefined

@@ -35,7 +35,6 @@ export interface SentStatement {
   times: ReadonlyArray<number> | undefined
 }
 
-/** A transaction on one connection. */
 export class Transaction {
   /** The loads that have begun it. To any other, its rows may be uncommitted or old. */
   readonly owners: ReadonlyArray<Recording>

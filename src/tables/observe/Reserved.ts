@@ -11,7 +11,7 @@ import type { Source } from "./Source.ts"
 
 const watchConnection = (connection: SqlConnection.Connection, source: Source): SqlConnection.Connection => {
   const follow = ([text, parameters]: ReadonlyArray<unknown>) => {
-    // The cache's own queries are skipped. They end with `markerComment`.
+    // The cache's own queries are skipped.
     if (typeof text === "string" && !text.endsWith(markerComment))
       source.follow(Parsed.stepsOf(text), Array.isArray(parameters) ? parameters : [], connection)
   }

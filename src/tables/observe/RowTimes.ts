@@ -36,8 +36,7 @@ export const of = (value: unknown, since: number): ReadonlyArray<number> => {
     if (local !== time) add(local)
     if (isInSeconds) keep(time + 1000)
   }
-  // The scanner calls `onTime` for each timestamp at any depth, and may skip those before its second argument. That
-  // is a day early, since a date that began before `since` may end after it.
+  // The scan begins a day early, since a date that began before `since` may end after it.
   new Scanner(onTime, since - longestDay).scan(value)
   return times
 }

@@ -139,7 +139,6 @@ export class Source {
   follow(steps: ReadonlyArray<Step>, parameters: ReadonlyArray<unknown>, connection: object, isSetUp = false): void {
     for (const step of steps) {
       this.#temporary.follow(step, connection)
-      // Transaction control, such as `BEGIN`, changes no setting.
       if (step.control !== undefined) continue
       const parsed = Parsed.of(step.text)
       const { changes } = parsed.effectsWith(parameters)
@@ -167,9 +166,7 @@ export class Source {
     if (names.size === 0) this.#changes.delete(connection)
   }
 
-  /**
-   * Moves a connection's changes to the key `this`, as it returns to a pool where it cannot be told from the others.
-   */
+  /** Moves a connection's changes to the key `this`, since in its pool it cannot be told from the others. */
   onReleased(connection: object): void {
     for (const name of this.#changes.get(connection) ?? []) this.change(this, name)
     this.#temporary.releaseAll(connection, this)

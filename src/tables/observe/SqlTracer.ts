@@ -11,7 +11,6 @@ import * as Waits from "./Waits.ts"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown>
 
-/** Calls `onEnd` when a span ends. */
 export const onSpanEnd = (span: Tracer.Span, onEnd: (exit: Exit.Exit<unknown, unknown>) => void): void => {
   const { end } = span
   span.end = shortLived((time, exit) => {

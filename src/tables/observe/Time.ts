@@ -1,7 +1,6 @@
 /**
  * Wraps Effect's `Clock` for a load (a computation of a cached value). It counts the load's reads of the time, since
- * such a result may change without a write. The count is in the load's `Recording`, the record of its inputs. Logs and
- * spans use the `Unsafe` methods, which do not count.
+ * such a result may change without a write. Logs and spans use the `Unsafe` methods, which do not count.
  *
  * `Waits.ts` suspects each wait of a load, other than for SQL, of bringing an input that the cache cannot see, such as
  * a `fetch`. The wrapper excuses sleeps from that check.

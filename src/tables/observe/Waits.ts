@@ -58,7 +58,6 @@ export interface StartedBatch extends Batch, Pick<BatchContext, "within"> {
 export class Waits {
   readonly recording: Recording
   readonly fibers = new Set<AnyFiber>()
-  /** Is told of each fiber that starts. */
   onFiber: ((fiber: AnyFiber) => void) | undefined
   reader: Reader | undefined
   /** True if it has given up a request, whose batch may then run with the next caller's services. */
@@ -112,7 +111,6 @@ export class Waits {
   }
 }
 
-/** The state of one fiber of a load. */
 export interface FiberState {
   readonly waits: Waits
   /** How many excused operations it is inside. A fiber that was forked inside one stays excused for ever. */
@@ -187,7 +185,6 @@ export const excuse = (fiber: AnyFiber, isIdle = false): (() => void) => {
   }
 }
 
-/** Runs an effect whose waits are excused. */
 export const excused = <A, E, R>(effect: Effect.Effect<A, E, R>, isIdle = false): Effect.Effect<A, E, R> => {
   const begun = Effect.withFiber((fiber) => Effect.succeed(excuse(fiber, isIdle)))
   return Effect.acquireUseRelease(begun, () => effect, Effect.sync)

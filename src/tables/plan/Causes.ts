@@ -38,7 +38,6 @@ export const of = (scan: Scan, { conditions, isRecorded, isSecured }: Options, n
       : `no index of ${name} begins with a column that narrows it`
   }
   const all = equalitiesOf(condition)
-  // The scans that this one is joined to, by columns whose values the triggers record.
   const joinedScans = all
     .filter(({ column }) => isRecorded(column))
     .flatMap(({ operands }) => operands.flatMap((one) => (one._tag === "Column" ? one.column.scan : [])))
@@ -51,8 +50,7 @@ export const of = (scan: Scan, { conditions, isRecorded, isSecured }: Options, n
     some._tag === "Or" ? equalitiesOf(some).length > 0 : some._tag === "And" && some.parts.some(hasOr)
   if (hasOr(condition)) return "a branch of an OR does not narrow it"
   if (joined !== undefined && narrowing.has(joined)) return ofJoin(joined)
-  // `path` has the plan's nodes from the root down to the scan. Each is searched without its children (`Plans`) for a
-  // bare `hashed SubPlan`. With `false`, an unhashed one does not count, since it may be a scalar subquery.
+  // Only a hashed subquery above the scan counts (`false`), since an unhashed one may be a scalar subquery.
   if (scan.path.some((node) => Subqueries.hidesTest({ ...node, Plans: [] }, false)))
     return "PostgreSQL before 17 hides the test of an EXISTS or IN, as in a view or a policy"
   if (joined !== undefined) return ofJoin(joined)

@@ -34,7 +34,6 @@ export type Condition =
     }
   | { readonly _tag: "And" | "Or"; readonly parts: ReadonlyArray<Condition> }
 
-/** What the parser needs to know of the plan around a condition. */
 export interface Scope {
   /** The scan of an alias, if the plan calls its columns by their own names. */
   readonly scanOf: (alias: string) => Scan | undefined
@@ -46,7 +45,6 @@ export interface Scope {
   readonly hasHiddenCasts: boolean
   /** What to parse in place of a test of a subquery: `(a.x = b.y)` for `(a.x = (InitPlan 1).col1)`, for example. */
   readonly implied?: ReadonlyMap<string, string>
-  /** The expressions that may give the values of a column, if it is that of a union or a subquery. */
   readonly originsOf?: (text: string) => ReadonlyArray<string>
 }
 
@@ -229,7 +227,6 @@ export const atomsOf = (text: string | undefined): ReadonlyArray<string> => {
 
 export type Equals = Extract<Condition, { readonly _tag: "Equals" }>
 
-/** Replaces the equalities that do not pass a test by `true`. */
 export const keep = (condition: Condition, test: (equals: Equals) => boolean): Condition => {
   if (condition._tag === "Equals") return test(condition) ? condition : alwaysTrue
   return { ...condition, parts: condition.parts.map((part) => keep(part, test)) }

@@ -80,8 +80,7 @@ export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, s
    * The values that `operand` can have in the equality `target = operand`, or undefined if they cannot be known. An
    * input of the statement stands for itself. For `users.id = todos.author`, the authors come from the first of these:
    *
-   * 1. The result, if it has that column and `users` only adds columns, as in `select author, name from todos left join
-   *    users`.
+   * 1. The result, if it has that column and `users` only adds columns, as by a left join.
    * 2. The terms of `todos`, if they name the authors, as `where todos.author = $1` does.
    * 3. A key lookup over those terms, as for `where todos.org = $1`.
    */
@@ -96,8 +95,7 @@ export const of = ({ avoidsLookups, conditions, isRecorded, isSecured, output, s
     const at = output.indexOf(column.text)
     if (at >= 0 && onlyAddsColumns(target.scan, column.scan)) return [{ _tag: "Output", at }]
     // The joined scan must be narrowed first. Its terms may come from the result, and so cover only the returned rows.
-    // Those suffice for the target too: if it could affect which rows are returned, so could the joined scan through
-    // it.
+    // Those suffice: if the target could affect which rows are returned, so could the joined scan through it.
     const terms = narrowed.get(column.scan)
     if (terms === undefined) return undefined
     const named = valuesNamedBy(terms, column, nullMatchesAll)

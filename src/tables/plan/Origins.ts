@@ -1,8 +1,8 @@
 /**
- * The cache reads PostgreSQL's query plans to learn which rows a result depends on. A join on `t.id = u.a` limits the
- * rows of `t` to the values of `u.a`, so the cache must know where those values come from. This file follows a column
- * of a union, or of a subquery in `FROM`, to its **origins**: the expressions that may give its values. In
- * `(select a from x union all select b from y) as u`, those of `u.a` are `x.a` and `y.b`.
+ * A join on `t.id = u.a` limits the rows of `t` to the values of `u.a`, so the cache must know where those values come
+ * from. This file follows a query plan's column of a union, or of a subquery in `FROM`, to its **origins**: the
+ * expressions that may give its values. In `(select a from x union all select b from y) as u`, those of `u.a` are `x.a`
+ * and `y.b`.
  *
  * A plan calls a union's column by the name that it has in the first branch, and the other branches have it at the same
  * position. It does not say which output of a subquery a name such as `page.id` stands for, so each of them counts.
@@ -14,7 +14,6 @@ type Path = ReadonlyArray<Node>
 /** For each alias, the nodes from the root down to the node that has it. */
 export type Paths = ReadonlyMap<string, Path>
 
-/** The branches of a union. */
 const membersOf = (union: Node) => union.Plans?.filter((node) => sideOf(node) === "Member") ?? []
 
 /**

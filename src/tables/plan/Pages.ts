@@ -1,7 +1,6 @@
 /**
  * Finds the parts of a query plan (from `EXPLAIN`) that only add columns to the result, and do not affect which rows
- * are returned. The cache derives from a plan which rows a result depends on. The fewer those are, the fewer writes
- * invalidate the result.
+ * are returned. The result then depends on fewer rows, so that fewer writes invalidate it.
  *
  * Take `posts left join users on users.id = posts.author order by posts.id limit 20`, a **page** of posts. No change of
  * a user can change which 20 posts are returned. So of all users, the result depends only on the authors of those 20.
@@ -10,8 +9,7 @@
  * A **scan** is a node that reads a table, and its `path` leads from the plan's root down to it. A node's **side** is
  * its `Parent Relationship`: `Outer` for a first or only input, and `Inner` for a join's second. An `Equality`
  * describes the rows in which a column has one of some values. Its value `Output` stands for all values in the result's
- * column number `at`. `output` has the plan's expressions for the result's columns, and a `Scope` resolves their
- * aliases.
+ * column number `at`. `output` has the plan's expressions for the result's columns.
  */
 import * as Conditions from "./Conditions.ts"
 import { type Column, childOf, isUnion, type Node, patternOf, type Scan, sideOf, textsOf, treeOf } from "./Nodes.ts"
@@ -50,8 +48,7 @@ export const withoutOutputs = (node: Node, scan: Scan): Node =>
 
 /**
  * Equalities that identify a scan's rows on the page by a join condition, if the result has either of its columns. For
- * `users.id = posts.author`, they are the users whose `id` is among the returned values of `author`. A condition's
- * **conjuncts** are its parts between `AND`s, each of the form "a column equals one of these operands".
+ * `users.id = posts.author`, they are the users whose `id` is among the returned values of `author`.
  */
 const rowsByJoins = (condition: Conditions.Condition, output: ReadonlyArray<string>): ReadonlyArray<Equality> =>
   Conditions.conjunctsOf(condition).flatMap(({ column, operands: [operand, ...others] }) => {

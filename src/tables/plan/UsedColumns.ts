@@ -1,13 +1,11 @@
 /**
  * Tells which columns of a scanned table a query may use, so that an update of other columns leaves its cached result
- * alone. `EXPLAIN VERBOSE` prints nearly each use. Where it may hide one, each column that the SQL text names counts
- * too.
+ * alone. `EXPLAIN VERBOSE` prints nearly each use. Where it may hide one, each column that the SQL names counts too.
  *
  * One such use is a subquery's **test**, the comparison with its rows, as in `org in (select …)`. Plans print it only
  * from PostgreSQL 17 on (`printsTests`). Before that, the plan has only `(SubPlan 1)`, and never mentions `org`.
  *
- * A **scan** is a plan node that reads a table, and its `path` leads from the root down to it. `sideOf` gives a node's
- * `Parent Relationship`, and `textsOf` its printed expressions, such as filters and sort keys.
+ * A **scan** is a plan node that reads a table, and its `path` leads from the root down to it.
  */
 import type { Reach } from "../catalog/Reach.ts"
 import { keyOf } from "../text/Words.ts"
@@ -57,8 +55,8 @@ const printedIn = (all: ReadonlyArray<NodeWithPath>): ReadonlyMap<string, Readon
 const mayBeRow = ({ node }: NodeWithPath) => isUnion(node) || (node.Output?.length ?? 0) > 1
 
 /**
- * Gives a function that tells the used columns of each scan in the plan `root`. The `Reach` describes the SQL text of
- * the statement and of the definitions that it uses, such as views. Its `words` are their names and keywords.
+ * The `Reach` describes the SQL text of the statement and of the definitions that it uses, such as views. Its `words`
+ * are their names and keywords.
  */
 export const make = (
   root: Node,

@@ -24,7 +24,6 @@ const common = (value: unknown): number => {
   return value instanceof Date ? timestamptz : value instanceof Uint8Array ? bytea : 0
 }
 
-/** The type that `@effect/sql-pg` gives to a value. */
 export const ofEffectSql = (value: unknown): number => {
   if (Array.isArray(value)) return arrays[ofEffectSql(value.find(Predicate.isNotNullish))] ?? 0
   if (typeof value === "number") return value === (value | 0) ? int4 : Number.isSafeInteger(value) ? int8 : float8
@@ -32,7 +31,6 @@ export const ofEffectSql = (value: unknown): number => {
   return Predicate.hasProperty(value, "microseconds") ? interval : common(value)
 }
 
-/** The type that postgres.js gives to a value. */
 export const ofPostgresJs = (value: unknown): number => {
   if (Array.isArray(value)) return arrays[common(value[0])] ?? 0
   return Predicate.hasProperty(value, "type") && typeof value.type === "number" ? value.type : common(value)

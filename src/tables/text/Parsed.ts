@@ -24,7 +24,6 @@ class Parsed {
     this.#text = text
   }
 
-  /** The statements of the text. */
   get steps(): ReadonlyArray<Steps.Step> {
     this.#steps ??= Steps.of(this.#text)
     return this.#steps

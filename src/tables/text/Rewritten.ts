@@ -4,7 +4,6 @@
  */
 import * as Tokens from "./Tokens.ts"
 
-/** The alias of the subqueries that these texts add. */
 export const alias = "ghostdb_subquery"
 
 /**

@@ -145,7 +145,6 @@ const ofSetConfig = (text: string, parameters: ReadonlyArray<unknown>): Effects 
 const beforeTemporary =
   /(?:^create (?:or replace )?| into )(?:(?:local |global )?temp(?:orary)? (?:recursive )?(?:view |table |sequence )?(?:if not exists )?(?:pg_temp )?|(?:recursive )?(?:view |table |sequence )?(?:if not exists )?pg_temp )/
 
-/** The name of the temporary relation that a statement makes. */
 const temporaryOf = (text: string): string | undefined => {
   const { words } = Words.of(text)
   const keywords = words.map((word) => (word.isQuoted && word.text !== "pg_temp" ? "_" : word.text)).join(" ")

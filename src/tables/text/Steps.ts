@@ -35,10 +35,7 @@ const stepsOf = (text: string): ReadonlyArray<Step> => {
 const opensBody = (part: string): boolean =>
   firstWordOf(part) === "create" && /\bbegin\s+atomic\b(?!\s+end\b)/i.test(codeOf(part))
 
-/**
- * Splits a query's text into steps. An unknown text, such as a file's, becomes one empty statement, which counts as a
- * write.
- */
+/** An unknown text, such as a file's, becomes one empty statement, which counts as a write. */
 export const of = (text: string | undefined): ReadonlyArray<Step> => {
   if (text === undefined) return [{ text: "" }]
   if (!text.includes(";")) return stepsOf(text)
@@ -50,7 +47,6 @@ export const of = (text: string | undefined): ReadonlyArray<Step> => {
   })
 }
 
-/** Whether a query's text may roll back a transaction or a savepoint. */
 export const mayRollBack = (text: string | undefined): boolean =>
   text === undefined ||
   (/\b(?:rollback|abort)\b/i.test(text) &&

@@ -54,7 +54,6 @@ export const keyOf = (name: string): string =>
 /** Matches a name (group 1), an operator (group 2), a number, or any other character. */
 const tokenPattern = /([a-z_\x80-\uffff][\w$\x80-\uffff]*)|([-+*/<>=~!@#%^&|`?]+|::)|\d+\.?|\S/gi
 
-/** The keywords that a table follows, and those that end a `FROM` clause. */
 const [beforeTable, afterTables] = [
   /^(?:from|join|only|table)$/,
   /^(?:select|values|where|group|having|window|order|limit|offset|for)$/

@@ -4,7 +4,6 @@
  */
 import { codeOf, commentEnd } from "./Tokens.ts"
 
-/** Matches blanks and parentheses, and the word after them if there is one. */
 const nextWord = /[\s(]*([a-z]*)/iy
 
 /** A statement's first word in lower case, after any parentheses and comments. It is empty if there is no such word. */
@@ -57,7 +56,6 @@ export const wordsOf = (json: string): ReadonlySet<string> => {
   return new Set(names.flatMap((name) => calledIn(`${name}(`)))
 }
 
-/** Matches a semicolon before a further statement. */
 const furtherStatement = /;\s*[^\s;]/
 
 /** Matches a word that writes, but not the `FOR UPDATE` that locks rows. */

@@ -38,7 +38,6 @@ export interface Plan {
   readonly steps: string
 }
 
-/** Makes {@link Plan.steps} of a fixed list. */
 export const stepsOf = (steps: ReadonlyArray<Step>): string =>
   steps.map(({ locks, work }, at) => `\n  locks[${at + 1}] := ${locks};\n  works[${at + 1}] := ${work};\n`).join("")
 

@@ -6,7 +6,6 @@
 import { literal } from "../declare/Quote.ts"
 import { membersOf } from "./Triggers.ts"
 
-/** A declaration, as its errors name it. */
 export interface Subject {
   /** The beginning of each message, such as `GhostDB outbox: Outbox.table`. */
   readonly who: string
@@ -17,7 +16,6 @@ export interface Subject {
 /** A name in lower case and without underscores, as SQL, so that the error can suggest `org_id` for `orgId`. */
 const normalized = (name: string) => `lower(replace(${name}, '_', ''))`
 
-/** The advice for a name that PostgreSQL does not find. */
 const spellingAdvice = "Name it as PostgreSQL does, without quotes and in its exact case"
 
 /** The `name` of each column that the table lacks, and the column that may be `meant`. */

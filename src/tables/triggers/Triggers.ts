@@ -64,15 +64,8 @@ const transitions = {
  * `state`, and the actual `tgenabled`. Both are null for "does not exist", or else a letter: `O` fires for ordinary
  * writes, `R` for those of logical replication, and `A` for all. A foreign table gets only the trigger `row`.
  *
- * | trigger                      | state with `packs`                           | without |
- * | ---------------------------- | -------------------------------------------- | ------- |
- * | `row`                        | `R`, or `A` on a partitioned table           | `A`     |
- * | `truncate`                   | `A`                                          | `A`     |
- * | `insert`, `update`, `delete` | `O`                                          | null    |
- * | `merge`, `leave`, `enter`    | `O` on a partitioned table, or else null     | null    |
- *
- * The last three also need every role to be allowed the functions in their conditions (`arePossible`), since they would
- * otherwise make writes fail. Partitions get `leave` and `enter` too.
+ * The triggers for moved rows are wanted only if every role may call the functions in their conditions (`arePossible`),
+ * since they would otherwise make writes fail.
  */
 export const wantedOf = ({ clause, name }: Subject, packs = "packs"): string => {
   const ofStatement = (event: keyof typeof transitions) =>
@@ -130,8 +123,7 @@ const isNoCopy = `(member = root or not relispartition or not level ^@ 'for each
  * table. It uses the variables `root`, `packs` and `step`.
  *
  * The first loop drops the row triggers that partitions have of their own. The second creates the missing triggers and
- * drops the unwanted ones, except for the copies that partitions get. The third puts each trigger into its wanted
- * state.
+ * drops the unwanted ones. The third puts each trigger into its wanted state.
  */
 export const create = (subject: Subject): string => {
   const ofRows = (["row", "leave", "enter"] as const).map(subject.name)
