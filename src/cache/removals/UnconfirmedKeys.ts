@@ -106,8 +106,14 @@ export class UnconfirmedKeys implements PendingRemovals.Sender {
       this.inFlight.set(key, number)
       this.waiting[kind].delete(key)
     }
-    const { backend, hasOnlyCopies, spares } = this
-    return { backend, kind, keys: [...this.inFlight.keys()], isSentOnce: hasOnlyCopies, spares }
+    const keys = [...this.inFlight.keys()]
+    // The batch gets a copy, since a put that cancels a key's retry while that is being sent must still be spared.
+    const spares = new Map<string, Sparing.Spare>()
+    for (const key of keys) {
+      const spare = this.spares.get(key)
+      if (spare !== undefined) spares.set(key, spare)
+    }
+    return { backend: this.backend, kind, keys, isSentOnce: this.hasOnlyCopies, spares }
   }
 
   /** Ends the batch that was taken. */
