@@ -43,7 +43,6 @@ const connectionsTo = (node: CacheNode.CacheNode): Connections & LongPollConnect
   post: (_, command, body) =>
     Effect.clockWith((clock) => {
       const text = textOf(body)
-      // A body may be a function, which gives no text if the request is not to be sent after all.
       if (text === undefined) return Effect.succeed(withheld)
       const reply = Effect.sync(() => node.unsafeHandle(command, text, clock.currentTimeMillisUnsafe()))
       // `writes` is a long poll, by which a near cache asks which keys were written. The reply waits until there is

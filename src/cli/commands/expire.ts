@@ -16,7 +16,6 @@ interface Options {
   readonly namespace: Option.Option<string>
 }
 
-/** Connects a client, and calls `run` with it. `scope` says whose entries are meant, according to `--namespace`. */
 const invalidate = Effect.fnUntraced(function* <A, E>(
   { connection, namespace }: Options,
   run: (db: GhostDBService, scope: ExpireTags.Scope) => Effect.Effect<A, E>
@@ -32,10 +31,7 @@ const invalidate = Effect.fnUntraced(function* <A, E>(
   )
 })
 
-/**
- * Prints the explanatory `note` of each outcome to standard error, and fails unless every outcome is `EXPIRED` or
- * `CLEARED`. With `json` it prints no notes, since the JSON document has them.
- */
+/** With `json` it prints no notes, since the JSON document has them. */
 const conclude = Effect.fnUntraced(function* (outcomes: ReadonlyArray<ExpireTags.Outcome>, json: boolean) {
   const notes = outcomes.flatMap(({ note }) => note ?? [])
   if (!json) for (const note of notes) yield* printNote(`ghostdb: ${escapeControls(note)}`)

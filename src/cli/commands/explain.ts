@@ -19,7 +19,7 @@ const nodeLine = ({ node, replicated, standsInFor }: KeyLocation): View.Line => 
   return ["node", node === null ? "" : `${node}${replicated ? ", and each other member of its raft cluster" : standIn}`]
 }
 
-/** `ghostdb get --explain`. `owner` is the key's tenant, and `clearable` the prefix of its store, if given. */
+/** `owner` is the key's tenant, and `clearable` the prefix of its store, if given. */
 export const explain = Effect.fnUntraced(function* (
   connection: CacheOptions,
   owner: Owners.Owner,

@@ -8,7 +8,6 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type * as Probe from "../../client/operator/Probe.ts"
 import * as Rates from "../../client/operator/Rates.ts"
-import { between, type Row, rates } from "../../client/operator/Rates.ts"
 import type { Fault } from "../../core/model/GhostDBError.ts"
 import { SnitchMetrics, WatchdogMetrics } from "../../core/model/Metrics.ts"
 import { allAnswered, type ConnectionOptions, withProbe } from "../connect/nodeClient.ts"
@@ -68,26 +67,22 @@ const columns: ReadonlyArray<Column> = [
   { title: "TREND" }
 ]
 
-const period = (rows: ReadonlyArray<Row>): string => {
+const period = (rows: ReadonlyArray<Rates.Row>): string => {
   const [first, last] = [rows[0], rows.at(-1)]
   if (first === undefined || last === undefined) return "no rows yet"
   if (rows.length === 1) return `1 row, of ${last.Timestamp}`
-  const length = between(first, last)
+  const length = Rates.between(first, last)
   return `${rows.length} rows, to ${last.Timestamp}${Number.isNaN(length) ? "" : `, over ${span(length)}`}`
 }
 
-/**
- * The latest samples of a node's metrics, from which a sparkline is drawn. It takes far more of them than the sparkline
- * has characters, since a server may record several within the same second.
- */
+/** A sparkline needs far more rows than it has characters, since a server may record several within one second. */
 const recent = <R>(rows: ReadonlyArray<R>): ReadonlyArray<R> => rows.slice(-32 * sparkWidth)
 
-/** The table rows for a node's request counters. A counter that is 0 in every sample is left out. */
 const watchdogRows = (rows: ReadonlyArray<WatchdogMetrics>): ReadonlyArray<ReadonlyArray<Cell>> =>
   watchdogFields
     .filter((field) => rows.some((row) => row[field] !== 0))
     .map((field) => {
-      const speeds = rates(recent(rows), (row) => row[field])
+      const speeds = Rates.rates(recent(rows), (row) => row[field])
       return [
         `  ${field}`,
         count(rows.at(-1)?.[field]),
@@ -100,7 +95,7 @@ const snitchRows = (rows: ReadonlyArray<SnitchMetrics>): ReadonlyArray<ReadonlyA
   snitchFields
     .filter((field) => rows.some((row) => row[field] !== 0))
     .map((field) => {
-      const speeds = counters.has(field) ? rates(recent(rows), (row) => row[field]) : []
+      const speeds = counters.has(field) ? Rates.rates(recent(rows), (row) => row[field]) : []
       const trend = counters.has(field)
         ? sparkline(speeds, sparkWidth)
         : sparkline(
@@ -179,17 +174,13 @@ const rowsOf = (probe: Probe.Probe, node: string) =>
 export interface MetricsOptions {
   readonly connection: ConnectionOptions
   readonly json: boolean
-  /** Whether to show only the latest sample of metrics, in one line for each node. */
+  /** Whether to show only the latest row, in one line for each node. */
   readonly last: boolean
   /** The addresses of the nodes to show, separated by commas or line feeds. Without it, all nodes are shown. */
   readonly node: Option.Option<string>
   readonly prometheus: boolean
 }
 
-/**
- * Names a node whose metrics could not be read, for an error message. The reason is added if its reply was malformed or
- * too large.
- */
 const failureText = (node: string, fault: Fault): string =>
   fault.reason === "BadReply" || fault.reason === "ReplyTooLarge" ? `${node} (${faultText(fault)})` : node
 

@@ -74,16 +74,18 @@ const failUnlessAllAnswer = (answers: ReadonlyArray<PingAnswer>) => {
   return new NoAnswer({ message: `none of ${answers.length} nodes ${does}` })
 }
 
-export const ping = Effect.fnUntraced(function* (options: {
+interface PingOptions {
   readonly connection: ConnectionOptions
   readonly interval: Duration.Duration
   readonly json: boolean
   readonly watch: boolean
-}) {
+}
+
+export const ping = Effect.fnUntraced(function* (options: PingOptions) {
   yield* options.watch ? watch(options) : once(options)
 })
 
-const once = ({ connection, json }: { readonly connection: ConnectionOptions; readonly json: boolean }) =>
+const once = ({ connection, json }: PingOptions) =>
   withProbe(connection, (probe, { nodes }) =>
     Effect.gen(function* () {
       const check = yield* nameCheck(connection)
@@ -92,8 +94,7 @@ const once = ({ connection, json }: { readonly connection: ConnectionOptions; re
         (node) => Effect.map(Effect.result(probe.ping(node)), (answer) => ({ node, answer })),
         { concurrency: "unbounded" }
       )
-      // The check whether a host name leads to several nodes comes after the pings, so that it does not affect their
-      // times.
+      // The names are checked after the pings, so that this does not affect their times.
       const answers = yield* Effect.forEach(
         pinged,
         ({ answer, node }): Effect.Effect<PingAnswer> =>
@@ -146,7 +147,6 @@ const summaryRow = (view: Monitor.NodeView, nameWarning: string | undefined): Re
 
 const roundedOrNull = (millis: number) => (Number.isNaN(millis) ? null : Math.round(millis * 1000) / 1000)
 
-/** For each node's address, the warning that its host name leads to several nodes, or undefined. */
 type NameWarnings = ReadonlyMap<string, string | undefined>
 
 const summaryJson = (at: number, { nodes }: Monitor.MonitorState, nameWarnings: NameWarnings) => ({
@@ -170,15 +170,7 @@ const summaryJson = (at: number, { nodes }: Monitor.MonitorState, nameWarnings: 
 })
 
 /** Pings until a signal arrives. On a terminal it redraws one table; elsewhere it prints a table for each interval. */
-const watch = ({
-  connection,
-  interval,
-  json
-}: {
-  readonly connection: ConnectionOptions
-  readonly interval: Duration.Duration
-  readonly json: boolean
-}) =>
+const watch = ({ connection, interval, json }: PingOptions) =>
   withMonitor(connection, { interval, metrics: false }, (monitor) =>
     Effect.gen(function* () {
       const { env, output } = yield* Stdio

@@ -21,7 +21,6 @@ export interface ScrapedNode {
     | undefined
 }
 
-/** Reads one metric of a node. The result is undefined if the node does not report it. */
 type Reader = (node: ScrapedNode) => number | undefined
 
 const watchdog =
@@ -31,10 +30,7 @@ const watchdog =
     return row === undefined ? undefined : value(row)
   }
 
-/**
- * Reads a counter that this package's nodes record, but GhostDB's Go servers do not. Those servers are
- * recognized by a `TotalRequests` of 0, and give no value.
- */
+/** Reads a counter that GhostDB's Go servers do not record. They are recognized by a `TotalRequests` of 0. */
 const extendedWatchdog = (value: (row: WatchdogMetrics) => number): Reader =>
   watchdog((row) => (row.TotalRequests > 0 ? value(row) : undefined))
 
@@ -94,8 +90,8 @@ const by = (label: string, counts: Readonly<Record<string, number>>): Series =>
   Object.entries(counts).map(([name, count]) => [{ [label]: name }, count])
 
 /**
- * Makes a series labelled `reason` for each reason in `all`, with 0 for those that `counts` lacks. A process reports
- * only the reasons that have occurred, and Prometheus sees no increase in the first sample of a series.
+ * Reasons that `counts` lacks get a 0. A process reports only the reasons that have occurred, and Prometheus sees no
+ * increase in the first sample of a series.
  */
 const byReason = (all: ReadonlyArray<string>, counts: Readonly<Record<string, number>>): Series =>
   by("reason", { ...Object.fromEntries(all.map((reason) => [reason, 0])), ...counts })
@@ -125,8 +121,8 @@ const ofStores: ReadonlyArray<readonly [name: string, help: string, value: (stor
   ]
 
 /**
- * Formats the stores' statistics in Prometheus' text format, under the names that OpenTelemetry gives the client's own
- * metrics there. Each process has its own series, because a sum would fall when a process ends.
+ * The stores' statistics get the names that OpenTelemetry gives the client's own metrics in Prometheus. Each process
+ * has its own series, because a sum would fall when a process ends.
  */
 export const storeExposition = (reports: ReadonlyArray<Report>): string =>
   ofStores

@@ -59,7 +59,6 @@ interface ShownNodes {
   readonly nodes: NodeList.NodeList
   /** Present if raft members hold the key. */
   readonly raft?: AnsweringGroup | undefined
-  /** A note to print on standard error. */
   readonly note?: string | undefined
 }
 
@@ -86,7 +85,6 @@ const withShortTimeout = ({ nodeSize, ping }: Requests): Requests => ({
   nodeSize: (node) => Effect.timeout(nodeSize(node), "1 second")
 })
 
-/** The nodes that answer a ping, in the given order. */
 const pingAll = ({ ping }: Requests, nodes: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<AnsweredPing>> =>
   Effect.map(
     Effect.forEach(nodes, (node) => Effect.option(ping(node)), { concurrency: "unbounded" }),
@@ -100,10 +98,7 @@ const groupOf = ({ nodeSize }: Requests, pongs: ReadonlyArray<AnsweredPing>): Ef
   return Effect.map(Effect.option(leader), (leader) => ({ members, leader: Option.getOrUndefined(leader) }))
 }
 
-/**
- * Pings all nodes and returns those that answer, for `--live`. If a raft member owns `key`, it also returns the raft
- * members and their leader.
- */
+/** The nodes that answer, for `--live`, and their raft group if one of its members owns `key`. */
 const liveNodes = ({ connection }: RingOptions, key: Option.Option<string>) =>
   withProbe(connection, (probe, { nodes }, compareRing) =>
     Effect.gen(function* () {
@@ -126,16 +121,9 @@ const liveNodes = ({ connection }: RingOptions, key: Option.Option<string>) =>
     })
   )
 
-/**
- * How many nodes `ghostdb ring KEY` pings to find out whether they are raft members: first the node that holds the key,
- * then those that would take it over in turn.
- */
+/** `ghostdb ring KEY` pings this many of the key's first owners, to find out whether they are raft members. */
 const ownersAsked = 3
 
-/**
- * Returns all nodes, for `ghostdb ring KEY`. It pings the first owners of the key to find out whether they are raft
- * members.
- */
 const nodesWithKey = ({ connection }: RingOptions, key: string) =>
   withProbe(connection, (probe, { nodes }, compareRing) =>
     Effect.gen(function* () {
@@ -182,7 +170,6 @@ const changed = Effect.fnUntraced(function* (ring: Ring.Ring, options: RingOptio
 })
 
 export const ring = Effect.fnUntraced(function* (options: RingOptions) {
-  // With `--namespace`, the ring places the key as the servers store it, which includes the tenant's namespace.
   const tenant = yield* tenantOf(options.namespace)
   const stored = Option.map(options.key, (key) => keyOf(tenant, key))
   const { nodes, note, raft } = yield* options.live
@@ -197,7 +184,6 @@ export const ring = Effect.fnUntraced(function* (options: RingOptions) {
   else yield* showShares(ring, options.json)
   if (Option.isNone(options.key) && raft === undefined && !options.json) yield* showStarved(after ?? ring)
   if (note !== undefined && !options.json) yield* printNote(`ghostdb: ${note}`)
-  // These warn if `--replicas` contradicts the nodes file, or if two addresses are the same server.
   yield* noteOverride(nodes, options.connection.replicas)
   yield* noteSameServer(nodes, options.connection.port)
 })

@@ -55,10 +55,7 @@ const outcomesOf = (one: StoreSummary): ReadonlyArray<ReadonlyArray<string>> =>
     .filter(([, outcomes]) => outcomes !== "")
     .map((row) => [one.store, ...row])
 
-/**
- * Prints an additional table below the main one, unless it has no rows. It goes to standard error, because scripts
- * expect exactly one row for each store on standard output.
- */
+/** Further tables go to standard error, because scripts expect exactly one row for each store on standard output. */
 const printMore = (titles: ReadonlyArray<string>, rows: ReadonlyArray<ReadonlyArray<string>>) => {
   const columns = titles.map((title) => ({ title }))
   return rows.length === 0 ? Effect.void : printNote(["", ...table(columns, rows, painter(false))].join("\n"))

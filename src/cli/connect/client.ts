@@ -13,13 +13,9 @@ import { type ConnectionOptions, readCertificates, withKeyedClient, withKeylessC
 import * as Redis from "./redisClient.ts"
 import type { WarningRole } from "./ringNotes.ts"
 
-/** The connection options of a command that works on both GhostDB nodes and Redis. */
 export interface CacheOptions extends ConnectionOptions, Redis.StoreOptions {}
 
-/**
- * The option's text that names the Redis servers, or undefined if the cache is on nodes. It is `--store`, or `--nodes`
- * if that is a Redis URL.
- */
+/** The option's text that names the Redis servers, or undefined if the cache is on nodes. */
 export const redisUrlsOf = ({ nodes, store }: CacheOptions): string | undefined =>
   Option.getOrElse(store, () => (isRedisUrl(nodes) ? nodes : undefined))
 

@@ -8,7 +8,6 @@ import * as NodeList from "../../core/model/NodeList.ts"
 import * as RingId from "../../core/model/RingId.ts"
 import { printNote } from "../terminal/output.ts"
 
-/** Prints a warning if `--replicas` contradicts the nodes file. */
 export const noteOverride = (nodes: NodeList.NodeList, replicas: Option.Option<number>): Effect.Effect<void> =>
   Option.isSome(replicas) && NodeList.isOverridden(nodes, replicas.value)
     ? printNote(
@@ -17,26 +16,19 @@ export const noteOverride = (nodes: NodeList.NodeList, replicas: Option.Option<n
     : Effect.void
 
 /**
- * How a command that names no key takes part in the comparison of hash rings: it ignores all differences. `announces`
- * is false for every command, so that nodes never record a command's ring, and a wrong option causes no warnings in
- * running programs.
+ * A command that names no key ignores all differences between rings. `announces` is false for every command, so that
+ * nodes never record a command's ring, and a wrong option causes no warnings in running programs.
  */
 export const ignoringRole: RingId.RingCheckRole = { announces: false, onDifference: () => Effect.void }
 
-/**
- * How a command that maps keys to nodes takes part in the comparison of hash rings: it prints a warning if running
- * programs use another ring.
- */
+/** A command that maps keys to nodes warns once of each difference from the ring of running programs. */
 export interface WarningRole extends RingId.RingCheckRole {
-  /** Whether a node has reported that running programs use another ring. */
   readonly hasWarned: () => boolean
 }
 
-/** The warning that the clients of a node have a ring with this difference to the command's. */
 export const otherRingText = (node: string, difference: string): string =>
   `the programs that use ${node} have another ring, and keep keys on other nodes: ${difference}. Check --nodes and --replicas`
 
-/** Makes a {@link WarningRole}, which prints a note once for each difference between the rings. */
 export const warningRole = (): WarningRole => {
   const warned = new Set<string>()
   return {

@@ -58,10 +58,7 @@ export const timeLeft = ({
   return endedBy.length > 0 ? `none; its TTL would have lasted ${span(left)} more` : span(left)
 }
 
-/**
- * The lines that describe an entry, each a label and a text. `hint` is given if the entry's store was guessed, and
- * tells the user how to name the right one. `indent` is the indentation of the value's JSON.
- */
+/** `hint` is given if the entry's store was guessed, and tells the user how to name the right one. */
 export const linesOf = (
   entry: ReturnType<typeof documentOf>,
   now: number,

@@ -23,10 +23,7 @@ import { withForwarding } from "./forwarded.ts"
  */
 export interface Outcome {
   readonly result: "EXPIRED" | "CLEARED" | "NOT_FOUND" | "UNCONFIRMED"
-  /**
-   * An explanation for the operator, as a sentence without its full stop. `NOT_FOUND` and `UNCONFIRMED` always have
-   * one.
-   */
+  /** A sentence for the operator, without its full stop. `NOT_FOUND` and `UNCONFIRMED` always have one. */
   readonly note: string | null
 }
 
@@ -39,10 +36,7 @@ export interface Scope {
   readonly owner: Owners.Owner
   /** Text such as ` under the prefix "shop:"`, to append to a message on Redis. It is empty on nodes. */
   readonly underPrefix: string
-  /**
-   * Whether a node has reported that running programs use another hash ring than this command, and so map keys to other
-   * nodes.
-   */
+  /** Whether a node has reported that running programs map keys to other nodes than this command. */
   readonly hasOtherRing: () => boolean
 }
 

@@ -29,7 +29,7 @@ import * as KeyVersion from "../../core/ring/KeyVersion.ts"
 import { keyOf } from "../line/tenant.ts"
 
 /** A tag whose expiry, a store whose clearing, or a key whose write has ended an entry or made it stale. */
-export type EndedBy = ({ readonly tag: string } | { readonly prefix: string } | { readonly key: string }) & {
+export type EndedBy = Dependency["name"] & {
   /**
    * When the tag was expired or the store was cleared, in epoch milliseconds. It is null if a server may have lost the
    * version that it keeps for the tag or store, which counts as an expiry too.
@@ -38,7 +38,6 @@ export type EndedBy = ({ readonly tag: string } | { readonly prefix: string } | 
   readonly keepsStale: boolean
 }
 
-/** An entry and its state. */
 export interface Explained {
   /** The version of the store's schema. A key may hold one entry for each. */
   readonly version: string | null
@@ -105,7 +104,6 @@ const mayHaveMissedRemoval = Effect.fnUntraced(function* (
 })
 
 interface Dependency {
-  /** How it is shown. */
   readonly name: { readonly tag: string } | { readonly prefix: string } | { readonly key: string }
   readonly versionKey: string
   readonly seen: string | undefined

@@ -33,7 +33,6 @@ const onRedis: FindLocation = (key) =>
     (found) => ({ ...found, node: null, replicated: false, standsInFor: null })
   )
 
-/** Runs an effect with a client of Redis or of nodes, as the options say, and with a function that locates keys. */
 export const withLocator = Effect.fnUntraced(function* <A, E, R>(
   connection: CacheOptions,
   use: (findLocation: FindLocation) => Effect.Effect<A, E, R | GhostDB>

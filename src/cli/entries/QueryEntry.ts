@@ -66,7 +66,6 @@ const states = {
 const rowsOf = (tags: ReadonlyArray<string>) =>
   tags.filter((tag) => tag.includes("=") || !tag.includes("/")).map((tag) => tag.slice(TableTagPrefix.prefix.length))
 
-/** The lines that describe an entry. `indent` is the indentation of the value's JSON. */
 export const linesOf = (entry: ReturnType<typeof documentOf>, indent?: number): ReadonlyArray<Line> => [
   ["query", `shared by PgCache${entry.version === "auto" ? "" : `, in the version ${toJson(entry.version)}`}`],
   ["value", toJson(entry.value, indent)],

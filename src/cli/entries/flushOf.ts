@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import type { GhostDBService } from "../../core/model/GhostDBService.ts"
 import { UsageError } from "../terminal/exit.ts"
 
-/** Flushes the cache. On Redis, a prefix that does not allow a flush is a defect, which becomes a `UsageError`. */
+/** On Redis, a prefix that does not allow a flush is a defect, which becomes a `UsageError`. */
 export const flushOf = (db: GhostDBService) =>
   Effect.catchDefect(db.flush, (defect) =>
     Cause.isIllegalArgumentError(defect) ? new UsageError({ message: defect.message }) : Effect.die(defect)

@@ -51,7 +51,6 @@ const pairs = (all: ReadonlyArray<Pair>, width: number): ReadonlyArray<string> =
   )
 }
 
-/** A help text: its first lines, a section for each list, the exit codes, and examples. */
 const page =
   (
     usage: string,

@@ -1,7 +1,4 @@
-/**
- * Describes the arguments and options of commands. The parser, the help and the shell completions read these
- * descriptions.
- */
+/** Describes the arguments and options of commands, for the parser, the help and the shell completions. */
 
 import * as Option from "effect/Option"
 import * as Record from "effect/Record"
@@ -11,9 +8,7 @@ import type { Parser } from "./values.ts"
 export interface Parameter<A = unknown> {
   /** A setting is an option with a value, and a flag is an option without one. */
   readonly kind: "argument" | "setting" | "flag"
-  /**
-   * An option's name without the hyphens, or an argument's as in the usage line: `KEY`, or `[KEY]` if it is optional.
-   */
+  /** An option's name without the hyphens, or an argument's as in the usage line: `KEY`, or `[KEY]` if optional. */
   readonly name: string
   /** What stands for a setting's value in the help. */
   readonly placeholder?: string | undefined

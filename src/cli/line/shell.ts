@@ -15,9 +15,7 @@ const shells = {
 const lineFor = (shell: keyof typeof shells, words: ReadonlyArray<string>): string =>
   ["ghostdb", ...words].map((word) => (isPlain(word) ? word : shells[shell](word))).join(" ")
 
-/**
- * The command line with these words, in quotes where the shell needs them; on Windows, for both cmd.exe and PowerShell.
- */
+/** The words in quotes where the shell needs them; on Windows, for both cmd.exe and PowerShell. */
 export const commandLine = (words: ReadonlyArray<string>, windows: boolean): string =>
   windows
     ? `in cmd.exe, ${lineFor("cmd", words)}; in PowerShell, ${lineFor("powershell", words)}`

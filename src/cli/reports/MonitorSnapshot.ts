@@ -41,17 +41,13 @@ export interface NodeSnapshot {
   readonly systemBytes: Known
   readonly rowAgeMillis: Known
   readonly rowPeriodMillis: Known
-  /**
-   * The history of the node's requests a second, with one value for each interval between two samples of its metrics,
-   * the oldest first.
-   */
+  /** The node's requests a second, with one value for each interval between two rows, the oldest first. */
   readonly requests: ReadonlyArray<Known>
   readonly hits: ReadonlyArray<Known>
   readonly misses: ReadonlyArray<Known>
   readonly heap: ReadonlyArray<Known>
 }
 
-/** The memory usage of each node that reports it. */
 export type Memories = ReadonlyArray<readonly [node: string, memory: NodeMemory]>
 
 const ranks: { readonly [status in NodeSnapshot["status"]]: number } = { dead: 0, unknown: 1, slow: 2, live: 3 }

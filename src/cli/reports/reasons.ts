@@ -1,7 +1,4 @@
-/**
- * Explains each reason why a read missed or a load stored nothing, and breaks a store's counts down by these reasons.
- * Pure.
- */
+/** Explains why reads missed and why loads stored nothing, and breaks a store's counts down by these reasons. Pure. */
 import type { MissReason, NotStoredReason } from "../../cache/stats/Reasons.ts"
 import type { StoreSummary } from "./StoreSummary.ts"
 
@@ -45,20 +42,14 @@ export interface Part {
   readonly share: number
   /** What the reason means, in words. It is undefined for a reason that only a later release knows. */
   readonly meaning: string | undefined
-  /**
-   * The index of the outcome's colour and pattern in `ghostdb ui`, which is the same for every store. It is 0 for hits
-   * and stored loads.
-   */
+  /** The index of its colour and pattern in `ghostdb ui`, the same for every store: 0 for hits and stored loads. */
   readonly look: number
 }
 
 const total = (counts: Readonly<Record<string, number>>): number =>
   Object.values(counts).reduce((sum, count) => sum + count, 0)
 
-/**
- * The outcomes that have occurred: first `good`, which is the hits or the stored loads, and then the `reasons`, the
- * most frequent first.
- */
+/** The outcomes that have occurred: `good`, the hits or stored loads, and then the `reasons` by frequency. */
 const partsOf = (
   meanings: Readonly<Record<string, string>>,
   good: readonly [name: string, count: number],

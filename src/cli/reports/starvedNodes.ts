@@ -2,9 +2,7 @@
 import { advisedReplicas as advised, replicasLine } from "../../core/model/NodeList.ts"
 import * as Ring from "../../core/ring/Ring.ts"
 
-/**
- * The values of `replicas`, the points of each node on the ring, for which the spread of keys is shown as a comparison.
- */
+/** The numbers of ring points for each node whose spread of keys is shown as a comparison. */
 export const replicasTried: ReadonlyArray<number> = [1, 10, 40, 50, 100, 200, advised]
 
 export interface Starved {
@@ -14,10 +12,7 @@ export interface Starved {
   readonly advice: string
 }
 
-/**
- * Finds the nodes with less than half of an even share. Returns undefined if there are none. `percent` writes a share
- * as the caller's table does.
- */
+/** `percent` writes a share as the caller's table does. */
 export const starved = (ring: Ring.Ring, percent: (share: number) => string): Starved | undefined => {
   const shares = Ring.shares(ring)
   const even = 1 / shares.size

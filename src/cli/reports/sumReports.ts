@@ -38,7 +38,6 @@ const summaryOf = (store: string, own: ReadonlyArray<ReportedStore>): StoreSumma
   return { ...numbers, conclusion: conclusionOf(numbers) }
 }
 
-/** Sums the reports into one summary for each store, in the order of the stores' names. */
 export const summarize = (reports: ReadonlyArray<Report>): ReadonlyArray<StoreSummary> => {
   const all = reports.flatMap(({ stores }) => stores)
   return [...new Set(all.map(({ store }) => store))].sort().map((store) =>
@@ -49,9 +48,6 @@ export const summarize = (reports: ReadonlyArray<Report>): ReadonlyArray<StoreSu
   )
 }
 
-/**
- * The message that no process reports statistics. `where` is empty, or names the key prefix on Redis, as `underPrefix`
- * does.
- */
+/** `where` is empty, or names the key prefix on Redis. */
 export const noReports = (where: string): string =>
   `No process reports its stores${where}: add Stats.layer() to your program's layers`

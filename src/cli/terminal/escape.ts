@@ -1,7 +1,4 @@
-/**
- * Escapes text from users and nodes, so that a terminal or a page can show it safely. Pure; the page of `ghostdb ui`
- * uses it too.
- */
+/** Escapes text from users and nodes, so that a terminal or the page of `ghostdb ui` can show it safely. Pure. */
 
 // Control characters, line and paragraph separators, characters that change the direction of text, and invisible ones.
 // Joiners stay: emoji and several scripts need them.
@@ -25,10 +22,7 @@ const isDeeper = (value: unknown, levels: number): boolean =>
   value !== null &&
   (levels === 0 || Object.values(value).some((part) => isDeeper(part, levels - 1)))
 
-/**
- * Does what `JSON.stringify` does, but without recursion: that function runs out of stack for a value of some thousand
- * levels.
- */
+/** `JSON.stringify` without recursion, since that function runs out of stack at some thousand levels. */
 const deepJson = (root: unknown): string => {
   const pieces: Array<string> = []
   const left: Array<string | { readonly value: unknown }> = [{ value: root }]

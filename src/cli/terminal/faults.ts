@@ -22,10 +22,7 @@ const words: { readonly [reason in Fault["reason"]]: string } = {
 /** The reasons whose text in `words` says enough, so that the fault's `detail` is not printed. */
 const obvious: ReadonlySet<Fault["reason"]> = new Set(["Refused", "UnknownHost", "ConnectTimeout", "AttemptTimeout"])
 
-/**
- * Pairs of a phrase in the library's error messages, which name options of the API, and the phrase that replaces it on
- * the command line.
- */
+/** The library's messages name options of the API. These phrases replace them on the command line. */
 const translations: ReadonlyArray<readonly [ofClient: string | RegExp, ofCommand: string]> = [
   ["the option `headers`", "$GHOSTDB_TOKEN, --header and $GHOSTDB_HEADERS"],
   ["the options `protocol` and `tls`", "--tls and --ca"],
@@ -42,7 +39,6 @@ const translations: ReadonlyArray<readonly [ofClient: string | RegExp, ofCommand
   [/^tls\.(ca|cert|key) /g, "--$1 "]
 ]
 
-/** Rewrites a client's message so that it names the command line's options in place of the client's. */
 export const withCliOptionNames = (text: string): string =>
   translations.reduce((text, [ofClient, ofCommand]) => text.replaceAll(ofClient, ofCommand), text)
 

@@ -1,13 +1,8 @@
-/**
- * What happens when standard output or standard error cannot be written: nobody reads it any more, or the disk is full.
- */
+/** What happens when standard output or standard error cannot be written, as with a closed pipe or a full disk. */
 import { writeSync } from "node:fs"
 import { exitCodes } from "./exit.ts"
 
-/**
- * The exit code when a reader such as `head` stops early. That is no error, so the process exits like a program that
- * SIGPIPE ended.
- */
+/** A reader such as `head` may stop early. That is no error, so the process exits as if SIGPIPE had ended it. */
 const brokenPipe = 141
 
 const end = (error: NodeJS.ErrnoException) => {

@@ -53,10 +53,7 @@ export interface Commands {
     isExact: boolean,
     options?: FenceOptions
   ) => Effect.Effect<ReadonlyArray<Fence | undefined>>
-  /**
-   * Says for each fence whether its key has not been written since the fence was taken. The answer is false if the
-   * server cannot tell.
-   */
+  /** Says for each fence whether its key is still unwritten. The answer is false if the server cannot tell. */
   readonly holds: (fenced: ReadonlyArray<Fenced>, options?: Options) => Effect.Effect<ReadonlyArray<boolean>>
   /**
    * Releases fences that no `put` has used, so that a server which stores something for each fence, as Redis does, can
@@ -68,7 +65,6 @@ export interface Commands {
   readonly count: Counter | undefined
 }
 
-/** A key with the fence that was taken for it. */
 export interface Fenced {
   readonly key: string
   readonly fence: Fence
@@ -102,7 +98,6 @@ export interface Backend extends Commands {
   readonly sharesValues?: boolean | undefined
   /** The entry that the near cache holds for a key. It is synchronous, which saves the reader a step of its fiber. */
   readonly peek?: ((key: string, caller?: Fiber.Fiber<unknown, unknown>) => Read | undefined) | undefined
-  /** The memory of the outermost near cache. */
   readonly memory?: Memory | undefined
 
   // Wrappers
@@ -207,7 +202,7 @@ export interface ReadOptions extends Options {
   readonly holdFor?: number | undefined
   /** For values that carry their own expiry: gives it to a near cache, in milliseconds since 1970. */
   readonly expiryOf?: ((value: Json) => number) | undefined
-  /** If this is true, a hit says how long its entry has left, provided that the server can tell. */
+  /** A hit says how long its entry has left, provided that the server can tell. */
   readonly withTimeLeft?: boolean | undefined
 }
 
@@ -313,8 +308,8 @@ export interface Located {
 }
 
 /**
- * Holds the decoded value of a near cache's entry, so that it is not decoded at each hit. A near cache that shares
- * decoded values adds this object to each entry, and the store that reads the entry fills it in.
+ * A near cache that shares decoded values adds this to each entry, and the store that reads the entry fills it in, so
+ * that it is not decoded at each hit.
  */
 export interface Decoded {
   /** The identity of the store that has decoded `value`. Other stores must not use the value. */

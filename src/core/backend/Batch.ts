@@ -68,7 +68,6 @@ export const distinctEntries = <K, A>(
   return firsts
 }
 
-/** Maps each key to the result in the same position. */
 export const zip = <K, A>(keys: Iterable<K>, results: ReadonlyArray<A>): ReadonlyMap<K, A> => {
   const map = new Map<K, A>()
   let index = 0
@@ -77,7 +76,7 @@ export const zip = <K, A>(keys: Iterable<K>, results: ReadonlyArray<A>): Readonl
   return map
 }
 
-/** Unwraps the result of a batch of one key: the effect succeeds or fails with that key's result. */
+/** Unwraps the result of a batch of one key. */
 export const only = <A, E, R>(
   results: Effect.Effect<ReadonlyArray<Result.Result<A, E>>, never, R>
 ): Effect.Effect<A, E, R> =>
@@ -85,10 +84,7 @@ export const only = <A, E, R>(
     result === undefined ? Effect.die(new Error("a command has no result")) : Effect.fromResult(result)
   )
 
-/**
- * Wraps the outcome of a single-key command as the results of a batch of one key. This lets a back end send such a
- * batch by its faster single-key path.
- */
+/** Wraps a command on one key as a batch, so that a back end can send such a batch by its faster single-key path. */
 export const ofOne = <A, E>(command: Effect.Effect<A, E>): Effect.Effect<ReadonlyArray<Result.Result<A, E>>> =>
   Effect.match(command, { onFailure: (error) => [Result.fail(error)], onSuccess: (answer) => [Result.succeed(answer)] })
 
@@ -106,8 +102,7 @@ export const somes = <K, A, E>(
 
 /**
  * The seconds that an entry lives. Throws on an invalid TTL. A TTL of 0 stores nothing, and is valid in two cases: an
- * `add` then tests whether the key is free, and a `put` with a fence (a token that any write of the key voids) is a
- * conditional removal.
+ * `add` then tests whether the key is free, and a `put` with a fence is a conditional removal.
  */
 export const secondsOf = (command: "put" | "add", { fence, ttl }: Entry): number =>
   ttl === 0 && (command === "add" || fence !== undefined) ? 0 : Ttl.toSeconds(ttl)

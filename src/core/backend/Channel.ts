@@ -1,7 +1,7 @@
 /**
- * The messages by which near caches (caches in a process's own memory) learn of other processes' writes, and the
- * channel that carries them. A consistent near cache also asks the channel for a **confirmation** before it answers:
- * proof that it has heard of every write that has completed so far.
+ * The messages by which near caches learn of other processes' writes, and the channel that carries them. A consistent
+ * near cache also asks the channel for a **confirmation** before it answers: proof that it has heard of every write
+ * that has completed so far.
  */
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"

@@ -66,7 +66,7 @@ export interface ClientContext {
   readonly registry: Registry.Registry
   /** Each copy of the package that loads values through this client adds a listener. */
   readonly writeListeners: Array<WriteListener>
-  /** The listeners for the stores' events. Each consumer of `GhostDB.cacheEvents` adds one. */
+  /** Each consumer of `GhostDB.cacheEvents` adds a listener. */
   readonly eventListeners: Set<(event: CacheEvent) => void>
 }
 

@@ -11,7 +11,6 @@ import { originOf } from "./ErrorOrigins.ts"
 import { aroundWrites, withMiddleware } from "./Middleware.ts"
 import * as Outage from "./Outage.ts"
 
-/** The miss that stands for an outage. */
 export const missed = (error: NoMoreServers): Read =>
   Object.assign(new Miss(), { origin: originOf(error), isOutage: true })
 

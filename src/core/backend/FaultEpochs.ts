@@ -19,7 +19,6 @@ import * as Ledger from "../model/Ledger.ts"
 
 /** The part that differs between nodes and Redis. It notices faults, and keeps a copy of the ledger on each server. */
 export interface Keeper {
-  /** Whether a key belongs to a scope. */
   readonly covers: (scope: string, key: string) => boolean
   /** For how many milliseconds a client may go by its own copy while no fault is recent. */
   readonly maxAge: () => number
@@ -148,7 +147,6 @@ export class FaultEpochs {
     this.#dueAt = -Infinity
   }
 
-  /** Starts a sync, unless one is running. */
   sync(): void {
     if (this.#running !== undefined) return
     this.#start(() => {

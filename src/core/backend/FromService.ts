@@ -137,7 +137,6 @@ const adminOf = (service: GhostDBService): Backend["admin"] => ({
   ring: Effect.suspend(() => ringOf(service))
 })
 
-/** The current ring of a service, which is empty if the service has none. */
 export const ringOf = ({ ring }: GhostDBService): Effect.Effect<Ring.Ring> => ring ?? Effect.succeed(Ring.make([]))
 
 /**
@@ -210,9 +209,9 @@ const originFrom = ({ hasClient, spreads }: Adapted, key: string, visited: Reado
 }
 
 /**
- * Says why it is uncertain which entry a key stands for, or returns undefined if it is certain. That requires that the
- * wrapper has read a key which contains `key`: any other key may hold a setting, such as a feature switch, that all
- * tenants read alike. An inner wrapper must have identified its own entry too, which it has not if it was interrupted.
+ * It is certain which entry a key stands for only if the wrapper has read a key which contains `key`: any other key may
+ * hold a setting, such as a feature switch, that all tenants read alike. An inner wrapper must have identified its own
+ * entry too, which it has not if it was interrupted.
  */
 const doubtOf = (key: string, visited: ReadonlyArray<Visited>): Doubt | undefined => {
   for (const { backend, innerOrigin } of visited) {

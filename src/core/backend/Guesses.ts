@@ -11,10 +11,9 @@ import type { KeyResult, Read, ReadManyOptions } from "./Backend.ts"
 /** How many milliseconds a read waits for its guesses, once another server has answered. */
 const grace = 50
 
-/** The result for a guess that a read has not waited for. */
 export const unread: KeyResult<Read> = Result.succeed(Object.assign(new Miss(), { isUnread: true }))
 
-/** The guesses of one read: `has` recognizes them, and `unread` is the result for one that is not awaited. */
+/** `unread` is the result for a guess that the read has not waited for. */
 export interface Guesses<A> {
   readonly has: (key: string) => boolean
   readonly unread: KeyResult<A>
@@ -57,7 +56,6 @@ export class Grace<A> {
     })
   }
 
-  /** Cancels the grace period, because the command has ended. */
   end(): void {
     this.#cancel?.()
   }

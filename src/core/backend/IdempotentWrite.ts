@@ -37,7 +37,7 @@ export class WriteSequence {
     return { sender: this.#sender, lane: this.#freeLanes.pop() ?? this.#lanes++, serial: ++this.#serial }
   }
 
-  /** Makes a lane reusable. Once all are free, their numbering starts at 0 again. */
+  /** Once all lanes are free, their numbering starts at 0 again. */
   free(lane: number): void {
     if (this.#freeLanes.push(lane) < this.#lanes) return
     this.#freeLanes.length = 0

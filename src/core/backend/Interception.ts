@@ -17,7 +17,7 @@ export interface Interceptor {
   delete(backend: Backend, key: string): Results<DeleteResult>
 }
 
-/** This interceptor changes nothing. It is in force unless a wrapper is being called. */
+/** This interceptor is in force unless a wrapper is being called. */
 export const direct: Interceptor = {
   get: (backend, key) => backend.get(key),
   store: (backend, command, entry) => backend[command]([entry]),

@@ -16,10 +16,7 @@ import * as ReadGroups from "./ReadGroups.ts"
 /** The members of a back end that a middleware replaces. It must list every command, even those it passes on. */
 export type Middleware = Commands & Partial<Omit<Backend, keyof Commands>>
 
-/**
- * Applies middleware to a back end. Use this instead of a spread, with which the compiler would not report a new
- * command that the middleware does not handle.
- */
+/** Use this instead of a spread, with which the compiler would not report a command that the middleware lacks. */
 export const withMiddleware = (backend: Backend, middleware: Middleware): Backend => ({ ...backend, ...middleware })
 
 /** Applies middleware that changes only the writes. `base` names the back end beneath, which has the same entries. */

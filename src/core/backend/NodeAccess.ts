@@ -35,7 +35,7 @@ export interface Nodes {
   readonly probeDead: (deadline: number) => Effect.Effect<void>
 }
 
-/** The nodes whose host names are unreliable, because they lead or have led to other servers. */
+/** A host name is unreliable if it leads or has led to other servers. */
 export interface UnreliableHostNames {
   /** The nodes whose host name leads to several nodes, as behind a load balancer. */
   readonly shared: ReadonlySet<string>

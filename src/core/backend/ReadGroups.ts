@@ -25,7 +25,6 @@ const maxAge = 1000
 /** The last tick, and the tick at which all groups last began afresh. All copies of the package share them. */
 const ticks = perProcess("ReadGroups/ticks", () => ({ last: 0, ofRestart: 0 }))
 
-/** Gives a number that is greater than all earlier ones. */
 export const tick = (): number => ++ticks.last
 
 let turn: object | undefined
@@ -96,7 +95,6 @@ const entered = perProcess("ReadGroups/entered", () => new WeakMap<AnyFiber, Gro
 /** The group for a fiber's **writes**, which forks inherit, so that their writes restart it too. */
 const inherited = Fibers.inherited<Group | undefined>("effect-ghostdb/ReadGroups/1", undefined)
 
-/** Runs an effect as a read group. */
 export const run = <A, E, R>(self: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => {
     // Looking up the HTTP request must not count as a service that a cached query has read.
@@ -122,7 +120,6 @@ export const groupOf = (fiber: AnyFiber): Group | undefined => {
   return group?.hasResponded?.() === true ? undefined : group
 }
 
-/** Whether a fiber is in a group of its own. */
 export const has = (fiber: AnyFiber): boolean => groupOf(fiber) !== undefined
 
 /** The tick at which the running fiber's reads count as begun, or undefined if it is in no group of its own. */

@@ -1,7 +1,7 @@
 /**
- * Builds the public `GhostDB` service from a back end (the internal interface of a client of nodes or of Redis), and
- * finds the back end behind any service. A **wrapper** is a service that a user has written around a client, as in
- * `{ ...db, get }`. Its members must not be bypassed, so its back end is an adapter that calls them.
+ * Builds the public `GhostDB` service from a back end, and finds the back end behind any service. A **wrapper** is a
+ * service that a user has written around a client, as in `{ ...db, get }`. Its members must not be bypassed, so its
+ * back end is an adapter that calls them.
  */
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -34,7 +34,6 @@ interface WithBackend {
   readonly [id]?: { readonly backend: Backend; readonly members: GhostDBService }
 }
 
-/** Makes the service of a new client, with the middleware that its options ask for. */
 export const ofClient = (
   parts: Omit<Backend, "failsOpen" | "isNear">,
   options: { readonly failOpen: boolean }
@@ -74,7 +73,6 @@ const read = (backend: Backend, key: string, fiber: Fiber.Fiber<unknown, unknown
       intercepted((via) => via.get(backend, key)),
       toAnswer
     )
-  // A near cache may have the answer in memory.
   const held = backend.peek?.(key, fiber)
   return held === undefined ? Effect.flatMap(backend.get(key), toAnswer) : toAnswer(held)
 }

@@ -1,7 +1,7 @@
 /**
- * Delivers a channel's invalidation messages, in order, to the near caches (caches in this process's memory) that
- * listen to it. A consistent near cache asks the servers for a confirmation before it answers: proof that they have
- * reported all earlier writes. It gets the messages by a faster way than a stream.
+ * Delivers a channel's invalidation messages, in order, to the near caches that listen to it. A consistent near cache
+ * asks the servers for a confirmation before it answers: proof that they have reported all earlier writes. It gets the
+ * messages by a faster way than a stream.
  */
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"

@@ -33,7 +33,6 @@ export class Upkeep {
     return Fiber.runIn(this.run(Effect.andThen(Effect.yieldNow, work)), Context.get(this.#services, Scope.Scope))
   }
 
-  /** Runs a finalizer when the client closes. */
   onClose(finalizer: Effect.Effect<unknown>): void {
     if (this.#context.scope !== undefined) this.run(Scope.addFinalizer(this.#context.scope, finalizer))
   }

@@ -13,10 +13,7 @@ const throttleOf = ClientContext.slot(() => new LogThrottle())
 /** The store or node that a warning concerns, if its message does not say. It becomes an annotation of that name. */
 export type Subject = readonly [kind: "store" | "node", name: string | undefined]
 
-/**
- * Logs a warning, each message at most once a minute for a client and a subject, with the number of warnings suppressed
- * since the last.
- */
+/** Logs each message at most once a minute for a client and a subject, with the number of those suppressed since. */
 export const warn = (
   context: ClientContext.ClientContext,
   message: string,

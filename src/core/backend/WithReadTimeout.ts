@@ -1,7 +1,6 @@
 /**
  * Middleware that adds a store's `readTimeout` to each command that the store's reads send, so that a silent server
  * holds up a read for only so many milliseconds. That includes writes, since a read that misses stores what it loads.
- * A **back end** is the internal interface by which stores send commands to the cache servers.
  */
 import type { Backend, Options } from "./Backend.ts"
 import { aroundWrites, withMiddleware } from "./Middleware.ts"
@@ -22,7 +21,6 @@ const make = (backend: Backend, readTimeout: number): Backend => {
   const timed = <O extends Options>(options: O | undefined) => Object.assign({ readTimeout }, options)
   const { wrapper } = backend
   return withMiddleware(backend, {
-    // `base` is the back end without any middleware of a store.
     base: backend.base ?? backend,
     // If a user has wrapped the client, as in `{ ...client, get }`, `spreads` is the back end of the inner `client`, or
     // `beneath` is if a near cache lies above the wrapper. Commands that are sent there directly need the timeout too.
@@ -33,7 +31,6 @@ const make = (backend: Backend, readTimeout: number): Backend => {
     get: (key, options) => backend.get(key, timed(options)),
     getMany: (keys, options) => backend.getMany(keys, timed(options)),
     ...aroundWrites(backend, (_, options, write) => write(timed(options))),
-    // A read takes a fence for a key before it loads, and `holds` tells whether the key is still unwritten since then.
     fences: (keys, isExact) => backend.fences(keys, isExact, { readTimeout }),
     holds: (fenced) => backend.holds(fenced, { readTimeout }),
     // Releasing unused fences waits for no server, and counting a rate limit is no part of a read.

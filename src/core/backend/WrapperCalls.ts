@@ -39,8 +39,8 @@ const clientId = perOwner("clientId", () => crypto.randomUUID())
 export const nameOf = ({ backend, key }: Place) => [clientId(backend.context), key]
 
 /**
- * Runs a command of the user's service, and intercepts the commands that it sends to clients with the handlers in
- * `changes`. A fiber that outlives the command is not intercepted afterwards.
+ * Runs a wrapper's command, with the handlers in `changes` as its interceptor. A fiber that outlives the command is not
+ * intercepted afterwards.
  */
 export const callWrapper = <A, E>(
   context: ClientContext.ClientContext,

@@ -9,7 +9,7 @@ import type { Backend, Options, Origin } from "./Backend.ts"
 
 export type Place = Origin["places"][number]
 
-/** Combines the fences of all places that one key stands for. Its `text` is that of the first of them. */
+/** Its `text` is that of the first place's fence. */
 export interface CombinedFence extends Fence.Fence {
   readonly places?: ReadonlyArray<Place & { readonly fence: Fence.Fence | undefined }>
 }

@@ -17,10 +17,7 @@ const units: ReadonlySet<string> = new Set<keyof Duration.DurationObject>([
 
 const isAmount = (amount: unknown) => typeof amount === "number" && !Number.isNaN(amount)
 
-/**
- * Whether a value is a valid `OtherForm`. It refuses `NaN` and misspelt units, which Effect would silently read as
- * zero.
- */
+/** It refuses `NaN` and misspelt units, which Effect would silently read as zero. */
 export const isOtherForm = (input: unknown): input is OtherForm => {
   if (Array.isArray(input)) return input.length === 2 && input.every(isAmount)
   if (!Predicate.isObject(input)) return typeof input === "bigint"

@@ -1,7 +1,8 @@
 /**
  * The fields that commands on keys carry for the hinted handoff, shared by clients and nodes. While a key's owner (its
- * node on the ring) is unreachable, a fallback node serves the key. A request to a fallback node names the absent
- * owners, and a node may answer with a redirect. `server/handoff/README.md` explains the handoff.
+ * node on the ring) is unreachable, a fallback node serves the key, and lists the keys that are written there as
+ * **hints**. A request to a fallback node names the absent owners, and a node may answer with a redirect.
+ * `server/handoff/README.md` explains the handoff.
  */
 import { key as ledgerKey } from "./Ledger.ts"
 
@@ -27,10 +28,7 @@ export interface Sighting {
   readonly sinceHeard: number
   /** For how long the client has certainly been unable to reach the owner. */
   readonly sinceLost: number
-  /**
-   * Whether the owner refuses connections. It then counts as down for everybody, so its return will end the current
-   * `term` of its absence.
-   */
+  /** Whether the owner refuses connections. It then counts as down for everybody, so its return ends the `term`. */
   readonly isDown: boolean
 }
 
@@ -64,12 +62,9 @@ export const decodeSeen = (text: string | undefined): ReadonlyArray<Sighting> =>
 export type Redirect =
   /** The node has been away. It does not serve until a client passes on the keys that peers wrote in its place. */
   | { readonly _tag: "Returning" }
-  /**
-   * The node is back, but hides its old entries, since some peers' hints (the keys that they have written in its place)
-   * are still missing. The client may be able to reach those peers.
-   */
+  /** The node is back, but hides its old entries until it has all peers' hints. The client may reach those peers. */
   | { readonly _tag: "Quarantined" }
-  /** The node has written keys in place of `owner`, and nobody has passed that list (the hints) on to the owner. */
+  /** The node has hints for `owner` that nobody has passed on. */
   | { readonly _tag: "HasHints"; readonly owner: string }
   /** The request refers to an absence of `owner` that ended `age` milliseconds ago. `term` is the current number. */
   | { readonly _tag: "NewTerm"; readonly owner: string; readonly term: number; readonly age: number }
@@ -92,7 +87,6 @@ export const encodeRedirect = (redirect: Redirect): string => {
   }
 }
 
-/** Returns undefined if the text is no redirect. */
 export const decodeRedirect = (text: string): Redirect | undefined => {
   const [owner = "", term, age] = text.split(" ", 3)
   if (owner === "") return { _tag: "Returning" }

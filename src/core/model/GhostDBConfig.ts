@@ -323,7 +323,6 @@ const rules: ReadonlyArray<Rule> = [
 
 const durations = ["attemptTimeout", "deadline", "idleTimeout", "leaderLease", "pollInterval", "nodesTimeout"] as const
 
-/** Converts a duration to milliseconds, or to NaN if it is invalid. */
 const millis = (input: DurationLike | ShortText): number => Option.getOrElse(parseDuration(input), () => Number.NaN)
 
 /**

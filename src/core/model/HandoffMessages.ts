@@ -21,7 +21,7 @@ import { isRecord } from "./JsonCodec.ts"
 /** What a client has learned from a peer, which is any node other than the returning owner. */
 export interface Peer {
   readonly node: string
-  /** Whether the client has passed the peer's hints (the owner's keys that were written there) on to the owner. */
+  /** Whether the client has passed the peer's hints on to the owner. */
   readonly isReached: boolean
   /**
    * For how many milliseconds back the peer's hints are complete. If the peer was not reached, for how long it has
@@ -205,7 +205,7 @@ export const decode = (document: unknown): Message | Malformed => {
 export interface Status {
   /** True if no client has sent the node `Settle` since it started, or since the asking client lost it. */
   readonly isBehind: boolean
-  /** The peers whose hints (keys written in this node's absence) the node still awaits. A gateway names none. */
+  /** The peers whose hints the node still awaits. A gateway names none. */
   readonly awaits: ReadonlyArray<string> | undefined
   /** A name that changes with each start of the node, and each pause that it notices. A gateway has none. */
   readonly incarnation?: string | undefined

@@ -8,14 +8,12 @@ export const reasonOf = (error: unknown): string => {
   return Predicate.isString(tag) ? tag.replace(/Error$/, "") : "unknown"
 }
 
-/** The status of the reply that the error is about, if there was one. */
 export const statusOf = (error: unknown): number | undefined => {
   const response = Predicate.hasProperty(error, "response") ? error.response : undefined
   const status = Predicate.hasProperty(response, "status") ? response.status : undefined
   return Predicate.isNumber(status) ? status : undefined
 }
 
-/** The underlying error that an HTTP client's error wraps. */
 export const causeOf = (error: unknown): unknown => {
   const reason = Predicate.hasProperty(error, "reason") ? error.reason : undefined
   const holder = Predicate.hasProperty(reason, "cause") ? reason : error

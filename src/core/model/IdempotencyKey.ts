@@ -52,7 +52,6 @@ export const beforePut = "before put"
 export const encode = ({ lane, sender, sentAt, serial, within }: IdempotencyKey): string =>
   `${sender} ${lane} ${serial} ${Math.floor(sentAt)} ${Math.ceil(within)}`
 
-/** Returns undefined if the text is no idempotency key. */
 export const decode = (text = ""): IdempotencyKey | undefined => {
   const parts = /^([\w-]{1,40}) (\d{1,15}) (\d{1,15}) (\S+) (\S+)/.exec(text)
   if (parts === null) return undefined

@@ -29,7 +29,6 @@ const decoder = new TextDecoder()
 /** Converts JSON to the form in which it is kept until it is sent: a string if it is short, and else UTF-8 bytes. */
 export const jsonText = (json: string): JsonText => (json.length < long ? json : encoder.encode(json))
 
-/** {@link jsonText} as a string again. */
 export const stringOf = (json: JsonText): string => (typeof json === "string" ? json : decoder.decode(json))
 
 /**
@@ -68,6 +67,5 @@ export const parse = (body: string): Json | undefined => {
 export const isRecord = (u: unknown): u is Readonly<Record<string, unknown>> =>
   typeof u === "object" && u !== null && !Array.isArray(u)
 
-/** The defect of a value that cannot be stored. */
 export const notJson = (key: string, why: string): Cause.IllegalArgumentError =>
   illegal(`the value for the key ${shownKey(key)} is not JSON: ${why}`)

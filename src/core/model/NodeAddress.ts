@@ -11,8 +11,6 @@ export interface Endpoint {
   readonly port: number
 }
 
-// Addresses
-
 const octet = "(?:25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)"
 
 const ipv4 = new RegExp(`^${octet}(?:\\.${octet}){3}$`)
@@ -42,7 +40,6 @@ const invisible = /(?![ \t])[\p{Cc}\p{Cf}\p{Z}\p{Default_Ignorable_Code_Point}\u
 /** Matches characters which show that a text was not UTF-8: it was in another encoding, or binary. */
 const undecoded = /[\0\ufffd]/
 
-/** Describes what is wrong with a host name or an IPv4 address; undefined if it is valid. */
 const hostProblem = (host: string): string | undefined => {
   if (host === "") return "the host is missing"
   if (endsInNumber.test(host)) return ipv4.test(host) ? undefined : "not an IPv4 address, although it ends in a number"
@@ -109,7 +106,6 @@ export const parseAddress = (address: string, defaultPort: number): Endpoint => 
   }
 }
 
-/** The address of a host and a port; an IPv6 address is put in brackets. */
 export const format = (host: string, port: number): string => `${host.includes(":") ? `[${host}]` : host}:${port}`
 
 /**

@@ -23,10 +23,7 @@ export const advisedReplicas = 500
 
 export const isReplicas = (value: number): boolean => Number.isInteger(value) && value >= 1 && value <= maxReplicas
 
-/**
- * The number of points that each node has on the ring: the client's `replicas` option, else the number in the nodes
- * file, else 1 as in GhostDB's other SDKs.
- */
+/** `option` is the client's option `replicas`. The default is 1, as in GhostDB's other SDKs. */
 export const replicasOf = (self: NodeList, option: number | undefined): number => option ?? self.replicas ?? 1
 
 /**

@@ -31,20 +31,14 @@ const inLines = (text: string): string => {
       )
 }
 
-/**
- * Repairs the encoding and the line breaks of a client's PEM text, so that Node.js accepts it whether it comes from a
- * file or from an environment variable.
- */
+/** Makes Node.js accept a client's PEM text, whether it comes from a file or from an environment variable. */
 export const normalized = (text: string): string => inLines(fromUtf16(text))
 
 /** The complete blocks of one kind. */
 export const blocksOf = (text: string, kind: Kind): ReadonlyArray<string> =>
   Array.from(text.matchAll(block)).flatMap(([whole, label = ""]) => (label.endsWith(kind.toUpperCase()) ? [whole] : []))
 
-/**
- * Describes the problem of a text that is empty or cut off, as after an interrupted write, in the same form as
- * {@link problemOf}. It is undefined for any other text.
- */
+/** Like {@link problemOf}, but only for a text that is empty or cut off, as after an interrupted write. */
 export const incompleteness = (text: string, kind: Kind): string | undefined => {
   if (text.trim() === "") return `is empty: it must be the PEM text of a ${kind}`
   return /-----[BE]/.test(text.replace(block, "")) ? "is cut off: one of its PEM blocks is incomplete" : undefined

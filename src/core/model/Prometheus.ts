@@ -71,7 +71,6 @@ const labelsText = (labels: Sample[0]) => {
 
 const numberText = (value: number) => (value === Infinity ? "+Inf" : value === -Infinity ? "-Inf" : String(value))
 
-/** The lines of one metric. There are none if no sample has a value. */
 export const lines = (
   name: string,
   type: Type,

@@ -28,10 +28,7 @@ export type Algorithm = (typeof algorithms)[number]
 export interface Take {
   readonly algorithm: Algorithm
   readonly tokens: number
-  /**
-   * The milliseconds that one token stands for: a bucket regains one token in this time, and a window lasts this long
-   * for each token.
-   */
+  /** A bucket regains one token in so many milliseconds, and a window lasts this long for each token. */
   readonly interval: number
   /** The most tokens in a window or a bucket. It is absent if there is no limit. */
   readonly limit?: number | undefined
@@ -78,7 +75,6 @@ export const take = (take: Take, count: Count | undefined, now: number): Taken =
     ? fromWindow(take, count, now)
     : fromBucket(take, count, now)
 
-/** The count after several calls, in their order. */
 export const countAfter = (takes: ReadonlyArray<Take>, count: Count | undefined, now: number): Count | undefined =>
   takes.reduce((count, one) => take(one, count, now)[1], count)
 
@@ -114,10 +110,7 @@ export const maxNumber = 1e100
 
 const isNumber = (u: unknown): u is number => typeof u === "number" && Math.abs(u) <= maxNumber
 
-/**
- * Whether a value is a `Count`. Any further members must be numbers too, since a count is written back as it is, which
- * fails if it is nested too deeply.
- */
+/** Further members must be numbers too: a count is written back as it is, which fails if it is nested too deeply. */
 const isCount = (u: unknown): u is Count =>
   isRecord(u) && [u.tokens, u.at, u.until, ...Object.values(u)].every((member) => Number.isFinite(member))
 

@@ -50,18 +50,15 @@ export const onServer = "server"
 /** The most calls in one request. */
 export const maxTakes = 256
 
-/**
- * A receipt is the stored reply to a sender's last request. On Redis, it gets an entry of its own if the count's entry
- * has this many receipts of other senders.
- */
+/** On Redis, a receipt gets an entry of its own if the count's entry has this many receipts of other senders. */
 export const fewReceipts = 4
 
 /** The most receipts in a count's entry, on a server where receipts cannot have entries of their own. */
 export const maxReceipts = 256
 
 /**
- * A reserved sender name, which no real sender has. A receipt (stored reply) under this name is only a marker: it says
- * until when other senders' receipts may be in entries of their own.
+ * A reserved sender name, which no real sender has. A receipt under this name is only a marker: it says until when
+ * other senders' receipts may be in entries of their own.
  */
 export const elsewhere = "*"
 

@@ -5,7 +5,6 @@ import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
 import { kindOf, shown } from "./shown.ts"
 
-/** Headers by name. Their values may be secrets. */
 export type RequestHeaders = Readonly<Record<string, Redacted.Redacted<string>>>
 
 const validName = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/

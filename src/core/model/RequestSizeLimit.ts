@@ -17,5 +17,4 @@ export interface RequestLimit {
 /** For a client of nodes, messages also name the nodes' limit, since raising the option alone gains nothing. */
 export const ofNodes: RequestLimit = { name: "maxRequestBytes (nodes take 4 MiB at most)" }
 
-/** The name of a client's limit. */
 export const nameOf = (limit: RequestLimit | undefined): string => limit?.name ?? "maxRequestBytes"

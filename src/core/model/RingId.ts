@@ -26,7 +26,6 @@ export interface Announcement {
 export const make = (replicas: number, nodes: number, hashOfAddresses: number): string =>
   nodes === 1 ? "1 1 0" : `${replicas} ${nodes} ${(hashOfAddresses >>> 0).toString(16)}`
 
-/** Whether the value is an id, or the empty text that stands for none. */
 export const isIdOrEmpty = (value: unknown): value is string =>
   typeof value === "string" && /^(?:\d{1,5} \d{1,7} [\da-f]{1,8})?$/.test(value)
 

@@ -47,10 +47,7 @@ const short = /^(\d+(?:\.\d+)?)(ms|[smhd])$/
 
 const isShort = (text: string): text is ShortText => short.test(text)
 
-/**
- * Converts a duration to milliseconds like {@link parseDuration}, but throws if it is invalid (a defect inside an
- * Effect). `name` is the option's name, for the message.
- */
+/** Like {@link parseDuration}, but throws if the option `name` is invalid (a defect inside an Effect). */
 export const durationMillis = (name: string, input: DurationLike | ShortText): number =>
   Option.getOrThrowWith(parseDuration(input), () =>
     illegal(`${name} is a Duration or its text, as "30 seconds" or "30s": not ${shown(input)}`)

@@ -80,6 +80,5 @@ export const checkTtl = <A, E, R>(
     return command
   })
 
-/** Logs each warning, such as of an option that has no effect, or of a value that is not stored as it was given. */
 export const logWarnings = (warnings: ReadonlyArray<string>): Effect.Effect<void> =>
   Effect.forEach(warnings, (warning) => Effect.logWarning(warning), { discard: true })

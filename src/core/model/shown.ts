@@ -19,13 +19,9 @@ export const escaped = (text: string): string =>
     character === "\n" ? "\\n" : `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`
   )
 
-/** The text in quotes, shortened, in one line. */
 export const quoted = (text: string): string => escaped(JSON.stringify(shorten(text)))
 
-/**
- * Shows a value in a message. Text is quoted and shortened, a duration has its unit, and an object is shown only by its
- * kind.
- */
+/** Shows a value in a message, but an object only by its kind. */
 export const shown = (value: unknown): string => {
   if (typeof value === "string") return quoted(value)
   if (Duration.isDuration(value)) return Duration.format(value)

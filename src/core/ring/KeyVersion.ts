@@ -8,10 +8,9 @@
 /** It is a suffix, so that the two keys stay a pair when a wrapper or a fallback node puts a prefix before them. */
 export const suffix = "\u0001version:"
 
-/** The key of a key's version. */
 export const of = (key: string): string => `${key}${suffix}`
 
-/** Whether a key is that of a key's version. Untyped code may give any key, which the client refuses later. */
+/** Untyped code may give any key, which the client refuses later. */
 export const is = (key: string): boolean => typeof key === "string" && key.endsWith(suffix)
 
 /** The key that a version belongs to. Any other key is returned as it is. */

@@ -220,7 +220,6 @@ export const remove: {
     self.addresses.includes(node) ? filter(self, (address) => address !== node) : self
 )
 
-/** The ring of those nodes that `keeps` accepts. */
 const filter = (self: Ring, keeps: (node: string) => boolean): Ring => {
   const addresses: Array<string> = []
   const positions = self.addresses.map((node) => (keeps(node) ? addresses.push(node) - 1 : -1))

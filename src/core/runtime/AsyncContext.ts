@@ -7,7 +7,6 @@
  */
 import { asyncHooks, emptyResource, type Storage } from "./NodeInternals.ts"
 
-/** The class `AsyncResource`; undefined where it is missing. */
 const Resource = asyncHooks()?.AsyncResource
 
 /**
@@ -35,12 +34,8 @@ export const ownStorage = <Store>(): Storage<Store> | undefined => {
   return hooks && Object.assign(new hooks.AsyncLocalStorage<Store>(), { [ownStorageMark]: true })
 }
 
-/** Whether {@link ownStorage} has made a storage. */
 export const isOwn = (storage: unknown): boolean => ownStorageMark in Object(storage)
 
-/**
- * Calls `f` in an empty async context, which belongs to no request. This is for connections, timers and fibers, which
- * outlive the request that first needs them.
- */
+/** Calls `f` in the empty context. Connections, timers and fibers outlive the request that first needs them. */
 export const outside = <A>(f: () => A): A =>
   emptyContext === undefined ? f() : emptyContext.runInAsyncScope(f, undefined, undefined)

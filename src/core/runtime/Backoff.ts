@@ -6,7 +6,6 @@ import * as Pull from "effect/Pull"
 import * as Schedule from "effect/Schedule"
 import * as Fibers from "./Fibers.ts"
 
-/** The successive delays of a schedule. */
 export interface Backoff<In> {
   /**
    * Waits for the next delay, or only until the deadline if that comes first, and then returns true. Returns false if

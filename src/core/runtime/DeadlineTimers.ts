@@ -12,7 +12,6 @@ import * as AsyncContext from "./AsyncContext.ts"
 import * as Fibers from "./Fibers.ts"
 import * as Later from "./Later.ts"
 
-/** Callbacks at given times. */
 export interface Deadlines {
   /**
    * Calls `callback` at `deadline` (milliseconds of the monotonic clock), or up to one millisecond later if it shares a
@@ -27,8 +26,8 @@ interface Timer {
 }
 
 /**
- * Makes an empty `Deadlines`. After the scope closes, no callback runs. Callbacks of the same millisecond share a
- * timer. With `isolated`, each has its own, for runtimes on which a timer ends with the request that has started it.
+ * After the scope closes, no callback runs. Callbacks of the same millisecond share a timer. With `isolated`, each has
+ * its own, for runtimes on which a timer ends with the request that has started it.
  */
 export const make = Effect.fnUntraced(function* (isolated = false): Effect.fn.Return<Deadlines, never, Scope.Scope> {
   const clock = yield* Clock.Clock

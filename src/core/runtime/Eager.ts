@@ -5,11 +5,9 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 
-/** Whether an effect already is a success. */
 export const isSuccess = <A, E, R>(effect: Effect.Effect<A, E, R>): effect is Exit.Success<A, E> =>
   Exit.isExit(effect) && Exit.isSuccess(effect)
 
-/** The value of an effect that already is a success; otherwise undefined. */
 export const valueOf = <A, E, R>(effect: Effect.Effect<A, E, R>): A | undefined =>
   isSuccess(effect) ? effect.value : undefined
 
@@ -28,10 +26,7 @@ export const values = <A, R>(
   })
 }
 
-/**
- * Either a value that is already available, or an effect that computes it. The plain value is allowed because, on the
- * hot path, even a finished effect costs too much.
- */
+/** The plain value is allowed because, on the hot path, even a finished effect costs too much. */
 export type Maybe<A extends object, R = never> = A | Effect.Effect<A, never, R>
 
 export const isValue = <A extends object, R>(maybe: Maybe<A, R>): maybe is A => !Effect.isEffect(maybe)
@@ -39,7 +34,6 @@ export const isValue = <A extends object, R>(maybe: Maybe<A, R>): maybe is A => 
 export const toEffect = <A extends object, R>(maybe: Maybe<A, R>): Effect.Effect<A, never, R> =>
   isValue(maybe) ? Effect.succeed(maybe) : maybe
 
-/** Resolves each `Maybe` to its value, in order. Only those that are effects are run. */
 export const all = <A extends object, R>(
   maybes: ReadonlyArray<Maybe<A, R>>
 ): Effect.Effect<ReadonlyArray<A>, never, R> =>

@@ -384,7 +384,6 @@ const testTransactionKey = async (): Promise<boolean> => {
   }
 }
 
-/** Runs the feature test for {@link namesTransactions}. */
 export const proveTransactionKey = async (): Promise<boolean> => {
   isKeyProven = await testTransactionKey()
   return isKeyProven

@@ -37,7 +37,6 @@ export interface Lister {
 
 export const Lister = Context.Service<never, Lister>("effect-ghostdb/Lister")
 
-/** All services of a context, by their keys. */
 export const mapOf = (context: Context.Context<never>): ReadonlyMap<string, unknown> =>
   Context.getOrUndefined(context, Lister)?.list(context) ?? context.mapUnsafe
 
@@ -59,10 +58,7 @@ export const reference = <A>(name: string, initial: A): Context.Reference<A> => 
   return Context.Reference<A>(name, { defaultValue: () => initial })
 }
 
-/**
- * Lists the services and references of a context that may identify a caller, each with its key. Those that say nothing
- * about the caller, such as spans, the scope and this package's own references, are left out.
- */
+/** The services and references of a context that may identify a caller, each with its key. */
 export const callerServices = (context: Context.Context<never>): Iterable<readonly [unknown, unknown]> => {
   const incidental = [
     Tracer.ParentSpan,
@@ -93,7 +89,6 @@ export const withService = <Self, S, A, E, R>(
 
 // Results
 
-/** Every failure and defect of a cause. */
 export const errorsOf = (cause: Cause.Cause<unknown>): ReadonlyArray<unknown> =>
   cause.reasons.flatMap((reason) =>
     reason._tag === "Interrupt" ? [] : [reason._tag === "Fail" ? reason.error : reason.defect]
@@ -133,7 +128,6 @@ export interface Local<A> {
   readonly get: Effect.Effect<A>
   readonly of: (fiber: Fiber.Fiber<unknown, unknown>) => A
   readonly locallyWith: <B, E, R>(effect: Effect.Effect<B, E, R>, change: (value: A) => A) => Effect.Effect<B, E, R>
-  /** A context with a changed value. */
   readonly changedIn: <R>(context: Context.Context<R>, change: (value: A) => A) => Context.Context<R>
 }
 
@@ -202,15 +196,11 @@ export interface Caller {
   isWaiting: boolean
 }
 
-/** Calls `f` with the current fiber, and with a new {@link Caller}. */
 export const withCaller = <A, E, R = never>(
   f: (fiber: Fiber.Fiber<unknown, unknown>, caller: Caller) => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> => Effect.withFiber((fiber) => f(fiber, { isWaiting: true }))
 
-/**
- * An effect that waits until it is resumed, and continues with the effect passed to `resume`. The caller's fiber runs
- * it once.
- */
+/** Like `Effect.callback`, but an interruption ends the caller's `isWaiting`. The caller's fiber runs it once. */
 export const wait = <A, E>(
   caller: Caller,
   register: (resume: (next: Effect.Effect<A, E>) => void) => void
@@ -238,12 +228,10 @@ export const forkOutsideRequest = <A, E, R, B, F, S>(
     return exit ?? Effect.die("the fork has not ended")
   })
 
-/** `Effect.forkScoped` by {@link forkOutsideRequest}. */
 export const forkScoped = <A, E, R>(
   work: Effect.Effect<A, E, R>
 ): Effect.Effect<Fiber.Fiber<A, E>, never, R | Scope.Scope> => forkOutsideRequest(work, Effect.forkScoped)
 
-/** `Effect.forkIn` by {@link forkOutsideRequest}. */
 export const forkIn =
   (scope: Scope.Scope) =>
   <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<Fiber.Fiber<A, E>, never, R> =>

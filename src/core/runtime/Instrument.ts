@@ -5,19 +5,15 @@ export type Labels = Readonly<Record<string, string>>
 
 const labelled = (labels: Labels) => ({ "db.system.name": "ghostdb", ...labels })
 
-/** A number that only grows. */
 export const counter = (name: string, description: string, labels: Labels = {}): Metric.Counter<number> =>
   Metric.counter(name, { description, incremental: true, attributes: labelled(labels) })
 
-/** A number that grows and shrinks. */
 export const upDownCounter = (name: string, description: string, labels: Labels): Metric.Counter<number> =>
   Metric.counter(name, { description, attributes: labelled(labels) })
 
-/** A number that is set. */
 export const gauge = (name: string, description: string, labels: Labels): Metric.Gauge<number> =>
   Metric.gauge(name, { description, attributes: labelled(labels) })
 
-/** Observations, counted in the buckets between the boundaries. */
 export const histogram = (
   name: string,
   boundaries: ReadonlyArray<number>,

@@ -10,10 +10,6 @@ export const warning = ({ consequence, member, owner }: Missing): string =>
   `Use ${owner} ${owner === "Effect" ? EffectInternals.oldest : "26"} or later. ` +
   `If you do, upgrade effect-ghostdb, or go back to an earlier version of ${owner}`
 
-/**
- * Runs the feature tests of Effect, and calls `report` for each that fails. The texts name the public features that
- * suffer: `Resolver.forCallers`, tenants' namespaces, and `NearCache.together`.
- */
 const checkEffect = async (report: (missing: Missing) => void): Promise<void> => {
   const lacks = (member: string, consequence: string) => report({ owner: "Effect", member, consequence })
   if (!EffectInternals.showsRequests() || !EffectInternals.showsBatches()) {
@@ -42,10 +38,7 @@ const checkEffect = async (report: (missing: Missing) => void): Promise<void> =>
 
 let checked: Promise<void> | undefined
 
-/**
- * Checks the private members of Effect and Node.js that this package uses, once for the process, and logs a warning for
- * each that is missing. It does not wait for a feature test that has to load a module.
- */
+/** Runs the feature tests once for the process. It does not wait for one that has to load a module. */
 export const start: Effect.Effect<void> = Effect.map(Effect.context<never>(), (runtime) => {
   if (checked !== undefined) return
   const warn = (missing: Missing) => void Effect.runForkWith(runtime)(Effect.logWarning(warning(missing)))

@@ -10,7 +10,6 @@ import type * as Latch from "effect/Latch"
 import * as Scheduler from "effect/Scheduler"
 import * as EffectInternals from "./EffectInternals.ts"
 
-/** Interrupts a fiber, if there is one. */
 export const interruptUnsafe = (fiber: Fiber.Fiber<unknown, unknown> | undefined): void => {
   if (fiber !== undefined) queueMicrotask(() => fiber.interruptUnsafe())
 }

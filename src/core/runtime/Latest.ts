@@ -14,7 +14,6 @@ import * as Later from "./Later.ts"
 export interface Latest<S extends object> {
   /** The value of the `Ref`, read synchronously, which saves the hot path a step of its fiber. */
   readonly current: S
-  /** {@link current} as an effect. */
   readonly get: Effect.Effect<S>
   /** The current state, then each new state until the scope closes. A slow consumer gets only the latest. */
   readonly changes: Stream.Stream<S>
@@ -26,7 +25,6 @@ export interface Latest<S extends object> {
   readonly update: (f: (state: S, now: number) => S) => Effect.Effect<{ readonly before: S; readonly after: S }>
 }
 
-/** The hooks by which the owner of a {@link Latest} takes part in its changes. */
 export interface LatestOptions<S> {
   /** Called with each change before others see it. The effect that it returns runs as the update's last step. */
   readonly onUpdate?: (before: S, after: S) => Effect.Effect<void>
@@ -34,7 +32,6 @@ export interface LatestOptions<S> {
   readonly whenClosed?: (last: S) => S
 }
 
-/** Holds a state until the scope closes. */
 export const make = Effect.fnUntraced(function* <S extends object>(
   initial: S,
   { onUpdate = () => Effect.void, whenClosed = (last) => last }: LatestOptions<S> = {}

@@ -27,10 +27,7 @@ const makeRoom = (subjects: Subjects, now: number): boolean => {
 export class LogThrottle {
   readonly #messages = new Lru<string, Subjects>(keptMessages)
 
-  /**
-   * If a message may be logged at this time of the monotonic clock, gives how often it has been suppressed since it was
-   * last logged. Otherwise it gives undefined.
-   */
+  /** Gives undefined to suppress the message, or else how often it was suppressed. `now` is monotonic time. */
   admit(message: string, now: number, about?: string): { readonly suppressed: number } | undefined {
     const subjects: Subjects = this.#messages.use(message) ?? new Map()
     const subject = subjects.has(about) || makeRoom(subjects, now) ? about : undefined

@@ -1,6 +1,5 @@
 /** A map of limited size that evicts its least recently used entries. */
 
-/** An entry, with its neighbours in the order of use. */
 interface Link<K, V> {
   readonly key: K
   readonly value: V
@@ -46,7 +45,6 @@ export class Lru<K, V> {
     return this.#entries.size
   }
 
-  /** The sum of the entries' sizes. */
   get total(): number {
     return this.#total
   }

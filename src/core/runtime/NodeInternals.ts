@@ -11,7 +11,6 @@ export interface Resource {
 
 export type ResourceClass = new (type: string) => Resource
 
-/** The part of an `AsyncLocalStorage` that is used here. */
 export interface Storage<Store = unknown> {
   run<A>(store: Store, f: () => A): A
   enterWith(store: Store): void
@@ -19,7 +18,6 @@ export interface Storage<Store = unknown> {
   disable(): void
 }
 
-/** The part of `node:async_hooks` that is used here. */
 interface AsyncHooks {
   readonly AsyncResource: ResourceClass
   readonly AsyncLocalStorage: { new <Store>(): Storage<Store>; readonly prototype: Storage }
@@ -36,8 +34,7 @@ export const asyncHooks = (): AsyncHooks | undefined => {
 
 /**
  * Makes a resource without the stores of any `AsyncLocalStorage`, for which Node.js has no interface. Node.js keeps the
- * stores in members whose keys are symbols. So all such members are removed, except the members that hold the
- * resource's ids.
+ * stores under symbols, so all such members are removed, except those that hold the resource's ids.
  */
 export const emptyResource = (Resource: ResourceClass): Resource => {
   const resource = new Resource("effect-ghostdb")
@@ -81,7 +78,6 @@ const removesStores = FeatureTests.once(() => {
   return store === undefined
 })
 
-/** The part of a socket that shows who reads it. */
 interface Readable<Listener> {
   readonly listeners: (event: "data") => ReadonlyArray<Listener>
   readonly listenerCount: (event: "readable") => number
@@ -100,7 +96,6 @@ export const missingReaders: FeatureTests.Missing = {
   consequence: "a client that sends many unusual requests at once can take more of a node's memory"
 }
 
-/** Reports it if `emptyResource` does not work on this version of Node.js. */
 export const check = (report: (missing: FeatureTests.Missing) => void): void => {
   if (!isNode() || removesStores()) return
   report({

@@ -22,8 +22,8 @@ const patchedClocks = new WeakSet<Clock.Clock>()
 const isTestClock = (clock: Clock.Clock): clock is TestClock => "adjust" in clock && "setTime" in clock
 
 /**
- * Makes a test clock wait for the client's fibers before it moves. It patches the test's own clock. Providing another
- * clock from the client's layer would not do, since a test that hides that layer with `Layer.provide` would not get it.
+ * Patches the test's own clock. Providing another clock from the client's layer would not do, since a test that hides
+ * that layer with `Layer.provide` would not get it.
  */
 export const awaitFibers: Effect.Effect<void> = Clock.clockWith((clock) =>
   Effect.sync(() => {

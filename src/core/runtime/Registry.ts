@@ -14,7 +14,6 @@ export const global: Registry = Context.empty()
  * records in socket callbacks belong to no fiber.
  */
 export const current: Effect.Effect<Registry> = Effect.map(
-  // Keeps only the part of the context that metrics read.
   Effect.context<never>(),
   Context.pick(Metric.MetricRegistry, Metric.CurrentMetricAttributes)
 )

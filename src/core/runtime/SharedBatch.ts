@@ -29,9 +29,9 @@ export type Join<I, A, E, R, K> = <B, F>(
 ) => Effect.Effect<B, F, R>
 
 /**
- * Makes a {@link Join}. `run` answers the items of a batch, by key. Items that it leaves unanswered get the result
- * `unanswered`, or the failure of the run. `identityOf` gives the same value for keys that are equal. Callers join a
- * batch until `gather` has ended.
+ * `run` answers the items of a batch, by key. Items that it leaves unanswered get the result `unanswered`, or the
+ * failure of the run. `identityOf` gives the same value for keys that are equal. Callers join a batch until `gather`
+ * has ended.
  */
 export const make = <I, A, E, R, K = string>(
   run: (

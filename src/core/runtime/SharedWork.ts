@@ -14,7 +14,6 @@ import * as Later from "./Later.ts"
  */
 export type OnInterrupt = (key: string, deadline: number) => void
 
-/** Runs work for a key, and lets concurrent callers of that key share one run. */
 export interface SharedWork<A, E> {
   /**
    * Joins the key's run in flight, or starts one, and waits for its end. At `deadline` (milliseconds of the monotonic
@@ -26,7 +25,6 @@ export interface SharedWork<A, E> {
 
 interface SharedRun<A, E> {
   readonly key: string
-  /** When the run ends at the latest. */
   readonly endsAt: number
   readonly callers: Set<(exit: Exit.Exit<A, E>) => void>
   exit: Exit.Exit<A, E> | undefined
@@ -35,7 +33,7 @@ interface SharedRun<A, E> {
 /** If a timer is late by more than this share of its duration, this process was blocked. */
 const blockedShare = 1 / 16
 
-/** Makes a `SharedWork`, whose runs are fibers of the current scope. */
+/** The runs are fibers of the current scope. */
 export const make = <A, E>(options: {
   readonly work: (key: string, deadline: number) => Effect.Effect<A, E>
   /** The most time for a run, in milliseconds. */
@@ -87,7 +85,6 @@ export const make = <A, E>(options: {
         })
       }
 
-      /** Waits for the end of a run, but not beyond the deadline. */
       const awaitRun = (run: SharedRun<A, E>, deadline: number, onInterrupt?: OnInterrupt): Effect.Effect<A, E> =>
         Effect.callback((resume) => {
           if (run.exit !== undefined) return resume(run.exit)

@@ -3,7 +3,7 @@ import type * as Context from "effect/Context"
 import * as Predicate from "effect/Predicate"
 import * as Fibers from "./Fibers.ts"
 
-/** Recognizes the service of an SQL transaction by its shape: a pair of a connection and a nesting depth. */
+/** The service of an SQL transaction is a pair of a connection and a nesting depth. */
 export const isTransaction = (service: unknown): service is readonly [connection: object, depth: number] =>
   Array.isArray(service) && Predicate.isNumber(service[1]) && Predicate.hasProperty(service[0], "executeUnprepared")
 

@@ -16,8 +16,7 @@ import * as SqlServices from "./SqlServices.ts"
  */
 export const of = (context: Context.Context<never>): object | undefined => {
   const key = EffectInternals.transactionKey(context)
-  // `namesTransactions` is true once a self-test has shown that Effect sets the key in every transaction. Until then,
-  // a missing key proves nothing.
+  // A missing key proves nothing until a feature test has shown that Effect sets it in every transaction.
   if (key === undefined && EffectInternals.namesTransactions()) return undefined
   return (key && Context.getOrUndefined(context, key)) ?? SqlServices.transactionIn(context)
 }

@@ -6,13 +6,9 @@ import * as Redaction from "./Redaction.ts"
 
 type Attributes = Readonly<Record<string, unknown>>
 
-/** The span attribute that says that the server is a GhostDB node. */
 export const ghostdb: Attributes = { "db.system.name": "ghostdb" }
 
-/**
- * Runs a command in a span that shows no key or value. A tracer gets an effect's result when its span ends, so `guard`
- * hides the value, and the message of an error that may quote one. `Redaction.spanned` returns the real result.
- */
+/** Runs a command in a span that shows no key or value. `server` has the attributes of the system that runs it. */
 const spanned = <A, E>(
   server: Attributes,
   operation: string,
@@ -27,10 +23,6 @@ const spanned = <A, E>(
     )
   )
 
-/**
- * Runs a command in a span, whose `error.type` is the tag of the command's error. `server` has the attributes of the
- * system that runs the command.
- */
 export const one = <A, E extends { readonly _tag: string }>(
   server: Attributes,
   operation: string,

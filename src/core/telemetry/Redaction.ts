@@ -9,13 +9,9 @@ import * as Tracer from "effect/Tracer"
 import * as Fibers from "../runtime/Fibers.ts"
 import * as SchemaMessages from "./SchemaMessages.ts"
 
-/** Errors of the package whose messages hold a key. */
 const tagsOfErrorsWithKey = new Set<unknown>(["KeyError", "LoadTimeout"])
 
-/**
- * The property that says whether an error's message may hold a value. The flag is a property of the error itself,
- * because Effect wraps the errors of spans.
- */
+/** The flag is a property of the error itself, because Effect wraps the errors of spans. */
 const mayShowValue = Symbol.for("effect-ghostdb/mayShowValue")
 
 const flag = (error: object, value: boolean) =>
@@ -56,7 +52,6 @@ const holdsKey = (error: unknown): boolean =>
 const nameOf = (error: unknown): string =>
   Predicate.hasProperty(error, "_tag") ? String(error._tag) : error instanceof Error ? error.name : "Error"
 
-/** Stands for an error whose message is not shown. */
 class Withheld extends Error {
   constructor(error: unknown) {
     super("the message may hold a key or a value, and is not shown")

@@ -13,10 +13,7 @@ const expecting = (expected: unknown): string => `Expected ${typeof expected ===
 /** Describes the type that a schema expects. It makes a new issue, which has no input that Effect could quote. */
 const expectingType = (ast: SchemaAST.AST): string => SchemaIssue.defaultLeafHook(new SchemaIssue.InvalidType(ast))
 
-/**
- * Lists the problems of a parse issue. The issues' own messages are left out, because filters and transformations may
- * quote their input in them.
- */
+/** The issues' own messages are left out, because filters and transformations may quote their input in them. */
 export const problemsOf = (issue: SchemaIssue.Issue, path: ReadonlyArray<PropertyKey> = []): ReadonlyArray<Problem> => {
   switch (issue._tag) {
     case "Pointer":
@@ -68,7 +65,6 @@ const partsOf = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => {
   }
 }
 
-/** The schemas of which a node is made. */
 export const childrenOf = (ast: SchemaAST.AST): ReadonlyArray<SchemaAST.AST> => [
   ...partsOf(ast),
   ...(ast.encoding ?? []).map(({ to }) => to)

@@ -29,10 +29,7 @@ const memoize = <A>(make: (label: string) => A) => {
   }
 }
 
-/**
- * The buckets of the duration histogram in seconds, from 0.05 ms to 10 s: those of OpenTelemetry's conventions, and
- * lower ones for a cache.
- */
+/** The buckets in seconds: those of OpenTelemetry's conventions, and lower ones for a cache. */
 const durations = Metric.boundariesFromIterable([
   0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 5, 10
 ])
@@ -54,7 +51,6 @@ const outcomeOf = (answer: unknown): string => {
   return Option.isOption(answer) ? (answer._tag === "Some" ? "hit" : "miss") : "ok"
 }
 
-/** The duration of commands in seconds. With `errorType`, it is that of the commands that failed with that error. */
 export const operationDuration = (operation: string, errorType?: string) =>
   histogram("db.client.operation.duration", durations, "Time that commands took, retries included", {
     "db.operation.name": operation,
@@ -68,7 +64,6 @@ const operationsWith = (operation: string, labels: Labels) =>
 export const operations = (operation: string, outcome: string) =>
   operationsWith(operation, { "ghostdb.outcome": outcome })
 
-/** Commands that failed, by the tag of their error. */
 export const failedOperations = (operation: string, errorType: string) =>
   operationsWith(operation, { "ghostdb.outcome": "error", "error.type": errorType })
 
@@ -132,10 +127,7 @@ const maxNodes = 2000
 
 const overflow: Labels = { "otel.metric.overflow": "true" }
 
-/**
- * Makes one metric for each node, up to `maxNodes`, and a shared one for all further nodes. Effect keeps a metric for
- * the life of the process, so without a bound, nodes that come and go would leak series.
- */
+/** Effect keeps a metric for the life of the process, so without `maxNodes`, nodes that come and go leak series. */
 const memoizeNodes = <A>(make: (labels: Labels) => A) => {
   const made = new Map<string, A>()
   let others: A | undefined
@@ -152,7 +144,6 @@ const memoizeNodes = <A>(make: (labels: Labels) => A) => {
   }
 }
 
-/** Requests sent to a node. Nodes beyond `maxNodes` are counted together. */
 export const attempts = memoizeNodes((labels) =>
   counter("ghostdb.client.attempts", "Requests sent to a node, retries included", labels)
 )
@@ -165,12 +156,10 @@ export const attemptFailures = (node: string, reason: string) => attemptFailures
 
 export const failovers = counter("ghostdb.client.failovers", "Commands that failed over to another node")
 
-/** The number of nodes that are in a state, `live` or `dead`. */
 export const nodes = memoize((state) =>
   upDownCounter("ghostdb.client.nodes", "Nodes of all clients, by state", { "ghostdb.node.state": state })
 )
 
-/** The bytes that were sent (`transmit`) or received (`receive`). */
 export const networkIo = memoize((direction) =>
   counter("ghostdb.client.network.io", "Bytes of requests and replies", {
     "network.io.direction": direction,
@@ -180,16 +169,12 @@ export const networkIo = memoize((direction) =>
 const sent = networkIo("transmit")
 const received = networkIo("receive")
 
-/** Counts the attempts of commands. */
 export interface Attempts {
-  /** `count` requests are sent to a node. */
   readonly attempted: (node: string, count: number) => void
   readonly failed: (node: string, reason: string) => void
-  /** A command leaves a node for another one. */
   readonly failedOver: () => void
 }
 
-/** The counters of attempts; they count nothing without a registry. */
 export const attemptsOf = (registry: Registry | undefined): Attempts =>
   registry === undefined
     ? { attempted: nothing, failed: nothing, failedOver: nothing }
@@ -207,7 +192,5 @@ export const nodesChanged = (registry: Registry, before: NodeCounts, after: Node
   }
 }
 
-/** Counts bytes that were written to a socket. */
 export const wrote = (registry: Registry, bytes: number): void => sent.updateUnsafe(bytes, registry)
-/** Counts bytes that were read from a socket. */
 export const read = (registry: Registry, bytes: number): void => received.updateUnsafe(bytes, registry)

@@ -14,7 +14,6 @@ import {
 } from "../../terminal/output.ts"
 import { type Measured, type Tally, usedOperations } from "./measure.ts"
 
-/** The settings of a benchmark and the state of its nodes, which are reported with its results. */
 export interface Circumstances {
   readonly live: ReadonlyArray<string>
   /** The nodes that do not answer at the end. `fault` says why, if the benchmark has sent commands to that node. */

@@ -1,11 +1,6 @@
 /** Chooses the commands that a benchmark sends, and their keys. Pure. */
-import type { LoadOperation, Mix } from "../../line/values.ts"
-import { operations } from "../../line/values.ts"
+import { type LoadOperation, type Mix, operations } from "../../line/values.ts"
 
-/**
- * How keys are chosen: all equally often, a few most of the time, or those in the middle more often than those at the
- * ends.
- */
 export type Distribution = "uniform" | "zipf" | "gaussian"
 
 /** Returns a random number, at least 0 and less than 1. */
@@ -35,10 +30,7 @@ const zipf = (size: number, uniform: Uniform): (() => number) => {
   }
 }
 
-/**
- * Picks keys by a normal distribution. Its mean is the middle key, and three standard deviations reach the first and
- * the last.
- */
+/** The mean is the middle key, and three standard deviations reach the first and the last. */
 const gaussian =
   (size: number, uniform: Uniform): (() => number) =>
   () => {
@@ -61,7 +53,6 @@ export const keyPicker = (distribution: Distribution, size: number, uniform: Uni
   }
 }
 
-/** Picks commands in proportion to their weights. */
 export const operationPicker = (mix: Mix, uniform: Uniform): (() => LoadOperation) => {
   const commands = operations.filter((operation) => mix[operation] > 0)
   const total = commands.reduce((sum, operation) => sum + mix[operation], 0)

@@ -13,13 +13,10 @@ import type { StandaloneNode } from "../../../server/StandaloneNode.ts"
 import type { NodeMessage, ParentMessage } from "./nodeProgram.ts"
 import type { NodeSettings } from "./settings.ts"
 
-/** The path of the program that a node's process runs. It is beside this file, in the source and in the bundle. */
+/** The program of a node's process is beside this file, in the source and in the bundle. */
 const program = fileURLToPath(new URL(`nodeProgram${extname(import.meta.url)}`, import.meta.url))
 
-/**
- * How long a node may take to end before it is killed. It needs the time to answer its clients and write its last
- * snapshot.
- */
+/** A node gets this time to answer its clients and write its last snapshot. Then it is killed. */
 const shutdownTimeout = Duration.seconds(110)
 
 /** The delay before a restart doubles each time, between these two limits in milliseconds. */
@@ -29,7 +26,6 @@ const longestDelay = 10_000
 /** If a node's process has run for more milliseconds than this, the delay before its restart is `firstDelay`. */
 const stableTime = 60_000
 
-/** The interval between health checks, which are messages that a node's process must answer. */
 const healthCheckInterval = Duration.seconds(5)
 
 /**
@@ -39,7 +35,7 @@ const healthCheckInterval = Duration.seconds(5)
  */
 const maxUnanswered = 12
 
-/** Sends a message to a node's process, and ignores the error if the process has ended. */
+/** Ignores the error if the process has ended. */
 const send = (child: ChildProcess, message: ParentMessage): void => void child.send(message, () => {})
 
 const ended = (child: ChildProcess): Effect.Effect<string> =>
@@ -108,10 +104,7 @@ const launch = (settings: NodeSettings, isLogJson: boolean): Effect.Effect<Launc
     return Effect.sync(() => child.kill("SIGKILL"))
   })
 
-/**
- * Starts a node in a child process, which is stopped when the scope closes. If the process exits or hangs before that,
- * the node is started again on the same port.
- */
+/** The process is stopped when the scope closes. Until then, it is restarted on the same port. */
 export const make = Effect.fnUntraced(function* (
   initialSettings: NodeSettings,
   isLogJson: boolean

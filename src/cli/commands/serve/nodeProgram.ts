@@ -22,7 +22,7 @@ export type NodeMessage =
   | { readonly _tag: "Failed"; readonly problem: string }
   | { readonly _tag: "Here" }
 
-/** Sends a message to the parent, and ignores the error if the parent has ended. */
+/** Ignores the error if the parent has ended. */
 const send = (message: NodeMessage): void => void process.send?.(message, undefined, undefined, () => {})
 
 const ended = Effect.callback<void>((resume) => {
@@ -41,7 +41,6 @@ const log = (line: string) => {
 
 const renewals = Effect.runSync(Queue.unbounded<StandaloneNode.Credentials>())
 
-/** Serves until the node is told to end. */
 const serve = (settings: NodeSettings, isLogJson: boolean) =>
   StandaloneNode.make(optionsOf(settings)).pipe(
     Effect.matchEffect({

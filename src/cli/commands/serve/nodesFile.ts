@@ -40,7 +40,7 @@ const isLeftOver = (found: string, addresses: NodeList): boolean => {
   return !isAlive(Number(id)) || lines.replace(/^#.*\n/, "") === linesOf(addresses)
 }
 
-/** Writes the nodes file, and removes it when the scope closes. Does not touch a file that someone else wrote or changed. */
+/** Does not touch a file that someone else wrote or changed. */
 export const nodesFile = Effect.fnUntraced(function* (file: string, addresses: NodeList, force: boolean) {
   const fs = yield* FileSystem.FileSystem
   // Anything that this command cannot have written is not read, and counts as empty: a named pipe would block, and a
@@ -54,9 +54,8 @@ export const nodesFile = Effect.fnUntraced(function* (file: string, addresses: N
   const content = contentOf(process.pid, linesOf(addresses, addresses.replicas))
   const temporaryFile = `${file}.${randomUUID()}.tmp`
   yield* Effect.acquireRelease(
-    // The content is written to a temporary file and renamed into place, so that clients that watch the nodes file
-    // never read half of it. The flag `wx` requires a new file, so nothing that is already there, such as a link to
-    // another file, is written to.
+    // The rename keeps clients that watch the file from reading half of it. The flag `wx` keeps the write from
+    // following a link that is already there.
     Effect.andThen(fs.writeFileString(temporaryFile, content, { flag: "wx" }), fs.rename(temporaryFile, file)).pipe(
       Effect.tapError(() => Effect.ignore(fs.remove(temporaryFile)))
     ),

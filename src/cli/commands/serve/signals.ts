@@ -18,19 +18,12 @@ const names = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"] as const
 const hasLostTerminal = (): boolean => process.stderr.isTTY === true && !isatty(2)
 
 export interface Signals {
-  /**
-   * Waits for the first signal that asks the process to end. Later signals are ignored, since the nodes may be saving
-   * their entries.
-   */
+  /** Waits for a signal that asks to end. Later ones are ignored, since the nodes may be saving their entries. */
   readonly end: Effect.Effect<NodeJS.Signals>
-  /** Waits for the next SIGHUP that asks to read the files with tokens and certificates again. */
   readonly reload: Effect.Effect<void>
 }
 
-/**
- * Handles signals until the scope closes. Once a signal has asked the process to end, the handlers stay until it has
- * ended.
- */
+/** Handles signals until the scope closes or, after a signal to end, until the process has ended. */
 export const make: Effect.Effect<Signals, never, Scope.Scope> = Effect.gen(function* () {
   const ends = yield* Queue.unbounded<NodeJS.Signals>()
   const reloads = yield* Queue.sliding<void>(1)
@@ -54,10 +47,7 @@ export const make: Effect.Effect<Signals, never, Scope.Scope> = Effect.gen(funct
   return { end: Queue.take(ends), reload: Queue.take(reloads) }
 })
 
-/**
- * Forks a fiber that reads the files with tokens and certificates each time that `reload` completes, and gives their
- * contents to the nodes. `first` holds the credentials with which the nodes were started.
- */
+/** At each `reload`, reads the tokens and certificates again for the nodes, which were started with `first`. */
 export const renewing = (
   nodes: ReadonlyArray<Pick<StandaloneNode, "renew">>,
   options: ServeOptions,

@@ -10,7 +10,7 @@ export interface Model {
   readonly sort: Sort
   /** Only nodes with this text in their address are shown. */
   readonly filter: string
-  /** Whether the user is typing the filter, so that key presses edit it. */
+  /** Whether key presses edit the filter. */
   readonly typing: boolean
   readonly paused: boolean
   /** The selected row, from 0; the view limits it to the rows that exist. */

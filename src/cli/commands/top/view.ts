@@ -43,7 +43,6 @@ const orders: { readonly [sort in Sort]: (a: NodeSnapshot, b: NodeSnapshot) => n
   requests: descending(({ requestsPerSecond }) => requestsPerSecond)
 }
 
-/** The nodes that pass the model's filter, in its order. */
 export const shownNodes = ({ nodes }: Snapshot, { filter, sort }: Model): ReadonlyArray<NodeSnapshot> =>
   nodes.filter(({ node }) => node.includes(filter)).sort(orders[sort])
 
@@ -201,7 +200,7 @@ const detailLines = (snapshot: Snapshot, node: NodeSnapshot | undefined, paint: 
       ? ""
       : ` in ${bytes(memory.bytes)} of ${bytes(memory.maxBytes)}, ${count(memory.evictions)} evicted`
   const pairs: ReadonlyArray<readonly [string, string]> = [
-    ["state", paint(styles[node.status], `${stateText(node, snapshot.time)}`)],
+    ["state", paint(styles[node.status], stateText(node, snapshot.time))],
     ["since", `${clock(node.since)}, ${span(snapshot.time - node.since)} ago`],
     ...(node.detail === null ? [] : [["why", node.detail] as const]),
     ["pings", `${count(node.pings)}, ${count(node.lost)} lost`],
@@ -246,9 +245,7 @@ const helpLines: ReadonlyArray<string> = [
   "on real servers every 5 minutes: AGE is the age of the last one."
 ]
 
-/**
- * The index of the first visible row, if `rows` of `all` rows fit on the screen. It keeps the row `selected` visible.
- */
+/** The index of the first visible row, if `rows` of `all` rows fit on the screen. */
 const windowStart = (selected: number, rows: number, all: number): number =>
   Math.min(Math.max(selected - Math.floor(rows / 2), 0), Math.max(all - rows, 0))
 

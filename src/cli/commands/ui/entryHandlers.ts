@@ -23,7 +23,6 @@ import { keyIn, namespaceIn, textIn } from "./requestFields.ts"
 import type * as Server from "./server.ts"
 import type { KeyLookup, Written } from "./wire.ts"
 
-/** The request's key as the servers store it, under the tenant that the request's namespace names. */
 const fullKeyIn = (body: unknown) => Effect.zipWith(tenantOf(namespaceIn(body)), keyIn(body), keyOf)
 
 /** If no server has served a command, this appends `text` to its error, to say what that means for the operator. */
@@ -69,19 +68,16 @@ export const lookup = (source: Source): Server.PageHandler =>
     explainOutage("So it is unknown what the key holds")
   )
 
-/** The advice for a value that is not JSON, or is a number that would be rounded. */
 const inQuotes = { notJson: "text goes in quotes", inexact: "put it in quotes" }
 
 const unconfirmed = explainOutage("The change is not confirmed, so repeat it when the server answers")
 
 /**
  * The handlers of the page's requests that change the cache, and so need `--write`. `underPrefix` names the prefix on
- * Redis, for messages. `withForwarding` carries a write to the nodes on which programs keep the key while they cannot
- * reach its own node.
+ * Redis, for messages.
  */
 export const writers = (source: Source, underPrefix: string): Readonly<Record<string, Server.PageHandler>> => {
   const { db } = source
-  // `hasOtherRing` says that running programs map keys to other nodes than this command does.
   const scopeIn = (body: unknown) =>
     Effect.zipWith(tenantOf(namespaceIn(body)), source.hasOtherRing, (owner, hasOtherRing) => ({
       namespace: namespaceIn(body),

@@ -33,7 +33,6 @@ import { recentGets } from "./recentGets.ts"
 import * as Server from "./server.ts"
 import type { AssumedReplicas, NodesState } from "./wire.ts"
 
-/** How many points this command gives each node on the ring (`replicas`), and where that number comes from. */
 const assumedReplicas = (connection: ConnectionOptions, nodes: NodeList): AssumedReplicas => ({
   replicas: replicasOf(connection, nodes),
   source: Option.isSome(connection.replicas) ? "option" : nodes.replicas === undefined ? "default" : "file"
@@ -50,10 +49,7 @@ const whereOf = ({ absent, node, replicated }: Route, owners: ReadonlyArray<stri
   return `on ${node}, its owner.${fallback === undefined ? "" : ` If that is down, ${fallback} takes over.`}`
 }
 
-/**
- * Makes the page's data source. All open pages share its polls of the nodes. `monitor` has the nodes' latest state, and
- * `listed` gives the current content of the nodes file.
- */
+/** All open pages share the polls of the nodes. `listed` gives the current content of the nodes file. */
 export const make = Effect.fnUntraced(function* (
   { connection, interval }: { readonly connection: ConnectionOptions; readonly interval: Duration.Duration },
   { connections, listed, monitor, newClient, probe }: WatchedCluster
@@ -63,7 +59,6 @@ export const make = Effect.fnUntraced(function* (
   // A large ring takes long to make, so there is one for each content of the nodes file.
   const rings = new WeakMap<NodeList, Ring.Ring>()
   const ring = () => rings.getOrInsertComputed(listed(), (nodes) => ringOf(connection, nodes))
-  // Pings the nodes. Their replies tell the kind of server, and which ring their other clients use.
   const greetings = Greetings.make(monitor, connections, ring)
   yield* Effect.forkScoped(Effect.repeat(greetings.refresh, Schedule.spaced(interval)))
   // The nodes count the page's lookups like any reads. These are recorded, so that the hit rate can leave them out.
@@ -71,27 +66,21 @@ export const make = Effect.fnUntraced(function* (
   const source: Source = {
     name: NodesFile.redact(connection.nodes),
     hasNodes: true,
-    // The client for the page's writes.
     db: ownReads.recording(yield* GhostDB),
     // Each lookup has a new client, as `ghostdb get` has. An older one would avoid a node for a while after its return.
     reader: Effect.map(newClient, ownReads.recording),
     locationOf: Effect.fnUntraced(function* (db: GhostDBService, key: string) {
       const route = routeOf(yield* topologyOf(db), ring(), key)
       const where = whereOf(route, Ring.owners(ring(), key), yield* monitor.state)
-      // `locateOn` asks the node how long it keeps the key.
       return { ...route, ...(yield* locateOn(connections, route, key)), where }
     }),
-    // This package's nodes, gateways to Redis, or GhostDB's Go servers.
     kind: Effect.andThen(greetings.refresh, greetings.kind),
     hasOtherRing: Effect.map(Effect.andThen(greetings.refresh, greetings.otherRing), (text) => text !== undefined),
-    // The request `ring` gives the nodes' shares of the ring, and which keys would move if nodes were added or removed.
     handlers: { memory: () => memories, ring: ringChangeHandler(monitor, assumed) },
-    // The server-sent events that bring a page up to date.
     events: Effect.gen(function* () {
       const state = yield* monitor.state
       const snapshot: NodesState = {
         ...takeSnapshot(state, yield* Clock.currentTimeMillis),
-        // The hits and misses of the last minute, without the page's own.
         gets: recentGets(state, ownReads.on),
         otherRing: (yield* greetings.otherRing) ?? null
       }

@@ -16,20 +16,14 @@ export interface OwnRead {
   readonly isHit: boolean
 }
 
-export interface OwnReads {
-  /** Wraps a client of nodes, so that its reads are recorded. */
-  readonly recording: (db: GhostDBService) => GhostDBService
-  readonly on: (node: string) => ReadonlyArray<OwnRead>
-}
-
 /** How many of its latest reads are kept for a node. */
 const maxKept = 5000
 
-export const make = (): OwnReads => {
+export const make = () => {
   const byNode = new Map<string, Array<OwnRead>>()
   return {
-    on: (node) => byNode.get(node) ?? [],
-    recording: (db) => {
+    on: (node: string): ReadonlyArray<OwnRead> => byNode.get(node) ?? [],
+    recording: (db: GhostDBService): GhostDBService => {
       const backend = Service.backendOf(db)
       const record = Effect.fnUntraced(function* (
         keys: ReadonlyArray<string>,

@@ -10,22 +10,19 @@ import type { Source } from "./PageSource.ts"
 import * as Server from "./server.ts"
 import type { RedisState } from "./wire.ts"
 
-/** Makes the page's data source for a cache on Redis. It pings the masters once, however many pages are open. */
-export const make = Effect.fnUntraced(function* ({
-  connection,
-  interval
-}: {
+/** All open pages share the pings of the masters. */
+export const make = Effect.fnUntraced(function* (options: {
   readonly connection: CacheOptions
   readonly interval: Duration.Duration
 }) {
   const db = yield* GhostDB
-  const prefix = yield* underPrefix(connection)
+  const prefix = yield* underPrefix(options.connection)
   let latest = ""
   const ping = Effect.zipWith(db.ping, configuredNodes, (answering, masters) => {
     const state: RedisState = { silent: masters.filter((master) => !answering.includes(master)) }
     latest = Server.event("masters", state)
   })
-  yield* Effect.forkScoped(Effect.repeat(ping, Schedule.spaced(interval)))
+  yield* Effect.forkScoped(Effect.repeat(ping, Schedule.spaced(options.interval)))
   const source: Source = {
     name: `${(yield* configuredNodes).join(", ")}${prefix}`,
     hasNodes: false,

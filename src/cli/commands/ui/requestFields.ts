@@ -14,6 +14,5 @@ export const keyIn = (body: unknown): Effect.Effect<string, UsageError> => {
   return key === "" ? new UsageError({ message: "a key is needed" }) : Effect.succeed(key)
 }
 
-/** The request's namespace. An empty field means that there is none. */
 export const namespaceIn = (body: unknown): Option.Option<string> =>
   Option.liftPredicate(textIn(body, "namespace"), (name) => name !== "")

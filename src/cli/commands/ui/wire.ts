@@ -56,7 +56,6 @@ export interface Plan extends Change {
   readonly starved: Starved | null
 }
 
-/** The numbers that programs report of their stores. */
 export interface Stores {
   readonly stores: ReadonlyArray<StoreSummary>
   /** A sentence that explains the numbers, or says why there are none. */

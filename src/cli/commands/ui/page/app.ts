@@ -87,8 +87,8 @@ const showTitle = (dead: number): void => {
 }
 
 /**
- * Polls the stores' statistics and shows them. While no program reports any, a cache on nodes is polled only every 30
- * seconds, since each such poll counts as a miss in the nodes' metrics.
+ * While no program reports statistics, a cache on nodes is polled only every 30 seconds, since each such poll counts as
+ * a miss in the nodes' metrics.
  */
 const followStores = async (): Promise<void> => {
   const found = await post<Stores>("stores", {}).catch(() => undefined)

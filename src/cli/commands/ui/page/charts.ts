@@ -32,18 +32,13 @@ export const linePath = (points: ReadonlyArray<Point>, high: number, width: numb
 const colours = 6
 const dashes = ["", "7 3", "2 3", "10 3 2 3", "5 2 2 2 2 2"]
 
-/**
- * The colour and dashes of a node's line, in 30 combinations. The dashes are for readers who cannot tell colours apart.
- */
+/** There are 30 combinations. The dashes are for people who cannot tell colours apart. */
 const lookOf = (i: number): Readonly<Record<string, string>> => ({
   class: `colour${i % colours}`,
   "stroke-dasharray": dashes[(i + Math.floor(i / colours)) % dashes.length] ?? ""
 })
 
-/**
- * The index of each node in the nodes file. It selects the node's colour and dashes, which therefore do not change with
- * the node's state.
- */
+/** A node's index in the nodes file selects its look, which therefore does not change with its state. */
 let positions = new Map<string, number>()
 
 const looks = (node: string) => lookOf(positions.get(node) ?? 0)
@@ -93,7 +88,6 @@ interface Line {
   readonly points: ReadonlyArray<Point>
 }
 
-/** What a chart draws: its lines, and the labels of its horizontal axis from left to right. */
 interface Plot {
   readonly lines: ReadonlyArray<Line>
   readonly xLabels: ReadonlyArray<string>
@@ -140,10 +134,7 @@ const sampleOf = (look: Readonly<Record<string, string>>): SVGElement => {
   return sample
 }
 
-/**
- * Adds a chart to the page, and returns the function that draws it. That function takes the plot, and a text for the
- * caption that states the latest value.
- */
+/** Adds a chart to the page, and returns the function that draws it. `latest` is a text for the caption. */
 const makeChart = (title: string, axis: Axis, legend: ReadonlyArray<Child> = [title]) => {
   const [value, yAxis, xAxis] = [element("b", ""), element("div", "y-axis"), element("div", "x-axis")]
   const drawing = svg("svg", {

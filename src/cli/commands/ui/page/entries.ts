@@ -74,7 +74,6 @@ const showLookup = (lookup: KeyLookup, heading: string): ReadonlyArray<Child> =>
   ]
 }
 
-/** Sends a write or an invalidation, and shows its result. */
 const write = (path: string, what: string | undefined, body: object): Promise<void> =>
   postAndShow<Written>(path, what, body, ({ note, result }, heading) => [
     element("p", note ? "slow" : "", `${heading}${result}`),

@@ -2,7 +2,6 @@
 import type { Known } from "../../../reports/MonitorSnapshot.ts"
 import type { RecentGets } from "../wire.ts"
 
-/** A count; `–` if it is not known. */
 export const count = (value: Known): string => (value === null ? "–" : Math.round(value).toLocaleString("en-US"))
 
 const compact = new Intl.NumberFormat("en-US", { notation: "compact", maximumSignificantDigits: 3 })
@@ -11,7 +10,6 @@ const compact = new Intl.NumberFormat("en-US", { notation: "compact", maximumSig
 export const shortCount = (value: Known): string =>
   value === null || value < 100_000 ? count(value) : compact.format(value)
 
-/** A latency, given in milliseconds. */
 export const millis = (value: Known): string =>
   value === null
     ? "–"
@@ -51,5 +49,4 @@ export const period = ({ period, until }: RecentGets, now: number): string => {
   return end === undefined ? `in the last ${span}` : `in the ${span} ${end}`
 }
 
-/** A share from 0 to 1 as a percentage. */
 export const share = (value: number): string => `${(value * 100).toFixed(1)} %`

@@ -7,7 +7,6 @@ const form = (id: string): HTMLFormElement => {
   return found
 }
 
-/** The text in the field `name` of the form `id`, without trimming. */
 export const typed = (id: string, name: string): string => String(new FormData(form(id)).get(name) ?? "")
 
 export const field = (id: string, name: string): string => typed(id, name).trim()

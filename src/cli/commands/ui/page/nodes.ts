@@ -58,8 +58,7 @@ const makeRow = (name: string): TableRow => {
       setText(time!, millis(node.lastMillis))
       setText(p99!, millis(node.p99Millis))
       setText(entries!, shortCount(node.entries))
-      // A node's limit on the number of entries is shown only once the node holds half that many, since most nodes fill
-      // their memory long before they reach the limit.
+      // The limit on entries is shown only from half of it on, since most nodes fill their memory long before.
       const isNear = memory !== undefined && (node.entries ?? 0) >= memory.maxEntries / 2
       setText(maxEntries, isNear ? `of ${shortCount(memory.maxEntries)}` : "")
       setText(taken, bytes(memory?.bytes ?? null))

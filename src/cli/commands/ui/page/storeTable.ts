@@ -20,10 +20,7 @@ const columns: ReadonlyArray<readonly [title: string, text: (store: StoreSummary
   ["Processes", ({ processes }) => count(processes)]
 ]
 
-/**
- * A bar segment or legend swatch, in the colour and pattern of one outcome of reads or loads. The patterns are for
- * readers who cannot tell colours apart.
- */
+/** A bar segment or legend swatch. Its pattern is for people who cannot tell colours apart. */
 const fill = ({ look }: Part): HTMLElement => element("i", `fill fill${look}`)
 
 /** A stacked bar with a segment for each outcome of a store's reads or loads, and its legend in the same order. */
