@@ -1,6 +1,11 @@
 /**
- * Writes loaded values without losing what processes with other schemas have under the same keys. `SchemaVersions.ts`
- * shows how those versions lie side by side.
+ * Stores loaded values without losing what processes with other schemas have under the same keys. After a store without
+ * a schema version has stored U, and the versions `v1` and then `v2` have loaded A and B, a key holds:
+ *
+ *     { value: U, rank: 2, …, versions: { v1: { value: A, rank: 1, … }, v2: { value: B, … } } }
+ *
+ * `rank` grows with age. The outer entry has the version name "". If there is none, `nothing` stands in: a failure with
+ * `expiresAt: 0`, which is a miss. A **written** value comes from a put and not a load, so it may be the only copy.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -25,7 +30,7 @@ const othersIn = (json: Json, version: string, after: number) =>
     .filter(([name, entry]) => name !== version && expiryOf(entry) > Math.max(after, nothing.expiresAt))
     .sort(([, one], [, other]) => rankOf(one) - rankOf(other))
 
-/** The latest of the `others`. An older one that was put takes the last place, since no load would bring it back. */
+/** The latest of the `others`. An older one that was written takes the last place, as no load would bring it back. */
 const keptOf = (json: Json, others: ReturnType<typeof othersIn>) => {
   const [writtenName] = writtenVersion(json) ?? []
   const rescued = others.slice(maxOthers).filter(([name]) => name === writtenName)
@@ -64,7 +69,7 @@ const withOtherVersions = Effect.fnUntraced(function* (
     const json = found?._tag === "Success" && found.success._tag === "Hit" ? found.success.value : null
     const others = othersIn(json, version, oldest)
     if (others.length === 0) return write
-    // Siblings are one schema's versions for different orders of a function's arguments: see `SchemaVersions.ofOrder`.
+    // A cached function has a version for each order of its arguments' properties. Siblings differ only in that order.
     dropsOrder ||= others.filter(([name]) => ArgumentOrder.isSibling(name, version)).length > maxOthers
     const ranked = keptOf(json, others).map(
       ([name, entry], at) => [name, { ...membersOf(entry), rank: at + 1 }] as const

@@ -1,14 +1,18 @@
 /**
  * Keeps clients from serving old values after the set of nodes has changed. A node misses a removal if the writer has
  * another **placement** (hash ring), and sends the key elsewhere. A new **epoch** then begins for the keys that this
- * placement puts elsewhere, and their entries that were loaded before become misses. The **ledger** lists the epochs.
- * Each node has a copy, which also names its **holder**, the placement by which clients have written lately:
+ * placement puts elsewhere, and their entries that were loaded before become misses. The **ledger** lists the epochs by
+ * **scope**: such a placement, or a name for all keys. A placement `without` a node thus stands for that node's keys.
+ * Each node has a copy of the ledger, which names its **holder**, the placement by which clients have written lately:
  *
  * 1. Clients write by the ring A, which becomes the holder.
  * 2. A fourth node is added. A client with the ring B begins an epoch for A, and writes, so B becomes the holder.
  * 3. The node is taken out. A client with the ring A begins an epoch for B, so the keys that moved back are misses.
  *
  * While two placements write, they take turns, and the keys between them are loaded again about every second.
+ *
+ * `listed` is the placement of all nodes, and `own` the one that this client writes by. They differ only on Go servers,
+ * which keep no **hints** (writes to pass on to a dead node), so that `own` omits a dead node whose keys have moved.
  *
  * `FaultEpochs` has the client's copy, and decides when it needs a **sync** with the nodes. This keeper may ask it for
  * one: by `sync`, by `expire`, which also makes reads wait, or by `reportFault`, which also has an epoch begin. It then
@@ -28,10 +32,7 @@ import * as LedgerCopies from "./LedgerCopies.ts"
 import * as Placement from "./Placement.ts"
 import * as Topology from "./Topology.ts"
 
-/**
- * For how many milliseconds a client goes by its copy. It is shortest where a fault may pass unseen: on Go servers,
- * which pass no missed writes on to a node that returns, and behind a gateway.
- */
+/** For how many ms a client trusts its copy. A fault may pass `unseen` without hints, and behind a gateway. */
 const maxAges = { unseen: 1000, ring: 10_000, single: 120_000 }
 
 class NodeKeeper implements Keeper {
@@ -97,6 +98,7 @@ class NodeKeeper implements Keeper {
   /** Calls `onRead` once the nodes' copies are merged, so that reads may go on. The nodes are updated afterwards. */
   sync(onRead: () => void): void {
     const { faultEpochs } = this
+    // Syncs begin for good on a Go server, or with the first fault. `latest` is 0 until any epoch has begun.
     this.#skipsSyncs &&= !this.#topology.lacksHints && !faultEpochs.hasReportedFaults && faultEpochs.latest === 0
     if (this.#skipsSyncs || this.#context.tasks.isClosed) onRead()
     else this.#upkeep.fork(Effect.flatMap(this.#syncRound(), this.#context.forkWrite)).addObserver(onRead)
@@ -131,6 +133,7 @@ class NodeKeeper implements Keeper {
     if (this.#clock.currentTimeMillisUnsafe() < this.#wroteAt + this.#context.deadline) this.#written.add(after.own)
     // If a node has only died or returned, a sync finds out whether anybody has written by another placement. A new
     // list of nodes is always a fault, since processes that do not keep the ledger may have written by the former.
+    // `missedBy` gives that placement, and also the scope of the dead nodes if a node has left with their hints.
     if (after.listed === before.listed) this.faultEpochs.expire()
     else for (const scope of Topology.missedBy(after, before.own, [])) this.faultEpochs.reportFault(scope)
   }
@@ -176,9 +179,11 @@ class NodeKeeper implements Keeper {
     // from a process that has only loaded: a client that lists just one of them must find a copy, to record its writes.
     const needsHolder = copies.length > 0 || !Topology.isSingleNode(topology, own)
     if (needsHolder && copies.length === 0) this.#written.add(own)
+    // The writers are this client's recent placements, and the holders of the copies that are not outdated.
     const writers =
       own === Placement.none ? [] : [...LedgerCopies.holdersOf(copies, faultEpochs.ledger, topology), ...this.#written]
     const otherWriters = new Set(writers.filter((placement) => placement !== own))
+    // Each other writer's placement gets an epoch. For `missedBy`, a node whose read has failed counts as dead.
     faultEpochs.settle(...[...otherWriters].flatMap((other) => Topology.missedBy(topology, other, found.failed)))
     this.#written.clear()
     this.#holder = writers.includes(own) ? own : Placement.none

@@ -1,6 +1,7 @@
 /**
- * Finds the keys whose tags were expired while they were being loaded, by reading the tags' versions again. That costs
- * a round trip, and the next read would find such an entry invalid anyway. So it is done only in two cases:
+ * Finds the keys whose tags were expired while they were being loaded, by reading the tags' **versions** again: small
+ * entries on the server that an expiry replaces. Each **inner key**, a cached key that the load has read, has one too.
+ * The check costs a round trip, and the next read would find such an entry invalid anyway. So it has only two cases:
  *
  * - The key has a **late caller**, who joined after the load began, and may know of the expiry.
  * - Its server has no conditional writes, so that the entry is **guarded** by a version of the key itself. Only
@@ -15,8 +16,8 @@ import * as LoadedEntries from "./LoadedEntries.ts"
 import type { LoadCall, Loading } from "./LoadSource.ts"
 
 /**
- * A key is `"invalid"` if its entry would be a miss. It is `"unshared"`, and only withheld from late callers, if the
- * entry would be stale, or if a tag was expired that only the late callers' options give it.
+ * A key is `"invalid"` if its entry would be a miss. It is `"unshared"`, and only withheld from late callers, if a tag
+ * was expired with `keepStale`, which lets the entry be served as stale, or if only late callers name the expired tag.
  */
 export type Outdated = ReadonlyMap<string, "invalid" | "unshared">
 
@@ -25,7 +26,8 @@ export const toCheck = <A, E, R>(
   { dependencies, keys }: LoadedEntries.Ran<A, E>,
   writes: LoadedEntries.Made["writes"]
 ): ReadonlyArray<Loading> =>
-  // Plain JSON records no versions, except for a tenant's entry that ends with a write of its key without a tenant.
+  // Only an envelope, the JSON around a value, records versions. But with `followsOutside`, even a tenant's bare value
+  // is stored with one: that of the same key without a tenant, so that a job's write of that key ends it.
   entries.format.hasEnvelope || dependencies.followsOutside
     ? keys.filter(({ flight, key }) => hasLateCallers(flight) || (dependencies.guarded.has(key) && writes.has(key)))
     : []
@@ -35,9 +37,10 @@ export const find = <A, E, R>(
   { dependencies, exit, keys }: LoadedEntries.Ran<A, E>,
   writes: LoadedEntries.Made["writes"]
 ): Effect.Effect<Outdated> => {
-  // A key that gets no entry, as after a failure, still has a result for late callers. So it gets the record of
-  // versions that its entry would have had: those of the tags from the store's options, of the tags that the load has
-  // declared or inherited, of the key itself, and of the inner keys, which all keys of the load share.
+  // A **record** has the keys of versions (`tagKeys`), what the load saw under each (`seen`), and a `shared` record
+  // that is checked with it. Each of the `writes` is one. A key that gets no entry, as after a failure, still has a
+  // result for late callers, and so gets the record that its entry would have had: the options' tags, those that the
+  // load has declared or inherited (`gained`), the key's own versions, and as `shared` the inner keys.
   const withoutEntry = keys.filter(({ key }) => !writes.has(key))
   const ofOptions = new Map(
     withoutEntry.map(({ key }) => [key, call.tagKeysOf(key, LoadedEntries.valuesOf(exit, key))])
@@ -62,7 +65,8 @@ export const find = <A, E, R>(
     return SeenVersions.check(call.backend, [...records, ...ofLateCallers], /* known */ undefined, /* fresh */ true)
   })
   const own = [...ofOptions.values()].flat()
-  // `complete` first fetches those versions that the load has not read yet.
+  // `complete` first fetches the versions that the load has not read yet, and rechecks those of `own` that came with
+  // cached values, and so may be newer than the data. The versions that it has to make outlive `holder.lifetime`.
   const completed = dependencies.complete([...own, ...gained, ...innerKeys], () => own, dependencies.holder.lifetime)
   return Effect.map(Effect.andThen(completed, check), (checked) => {
     // `checked` has a result for each key's record, and then one for each key's late callers.

@@ -2,6 +2,7 @@
  * Chooses a key's next step after its caller has waited for a **flight**, a lookup or load that callers share.
  * **Invariant: a caller gets no result that may lack a write from before its own call.** That depends on `since`, which
  * says when the caller came. A caller asks for the key again if it may not use the result, or if that does not fit it.
+ * The **lock** lets one process load a key at a time. A load that waited for it may have `Found` another's entry.
  *
  * | `since`   | the caller                            | may use a load's result                             |
  * | --------- | ------------------------------------- | --------------------------------------------------- |
@@ -25,7 +26,10 @@ import type { Reader } from "./Reader.ts"
 import type { Awaited, Next } from "./ReadSteps.ts"
 import * as ReadSteps from "./ReadSteps.ts"
 
-/** The flight may not have ended. `reached` is the latest deadline whose timer has fired. */
+/**
+ * `reached` is the latest deadline whose timer has fired. The flight may still run, and be `wokenBy` seeming hung or by
+ * a value from elsewhere. A caller `hasGivenUp` once it must load for itself, as when a wait might deadlock.
+ */
 export const afterWaiting = <A, E, R>(reader: Reader<A, E, R>, one: Awaited<A>, reached: number): Next<A, E, R> => {
   const { flight, since, skipsLookup, stale } = one
   const { key, state } = flight
@@ -41,9 +45,10 @@ export const afterWaiting = <A, E, R>(reader: Reader<A, E, R>, one: Awaited<A>, 
   if (since === "start" && state._tag !== "ended" && flight.wokenBy === "hung" && !reader.hasGivenUp)
     return Effect.succeed({ _tag: "Wait", awaited: one })
   if (result === undefined || isUnusable(reader, one, result)) return askAgain(reader, one, result)
+  // A caller who joined without a lookup counts the entry as shared (`"caller"`). Others have been counted (`"lock"`).
   if (result._tag === "Found") return ReadSteps.judgeStep(key, result, skipsLookup === true ? "caller" : "lock")
   if (skipsLookup === true) reader.report("Shared", key)
-  // A caller who has taken over from another load has waited too, but its own effect has given the value.
+  // A flight that is not `"ordinary"` is a takeover (see `askAgain`), so its starter's own effect has given the value.
   const isOwn = since === "start" && flight.role !== "ordinary"
   return ReadSteps.afterLoad(reader, key, result, isOwn)
 }
@@ -79,8 +84,9 @@ const isReplacement = <A, E, R>(
   result?._tag === "Failed" ? fits(reader.source, result) && replacesStale(reader, result) : result?._tag === "Loaded"
 
 /**
- * Asks for the key again, and decides where the caller's next load runs: in its own fiber if its background load gave
- * nothing, and in the background, as a `"takeover"`, if the load was interrupted or hangs.
+ * Asks for the key again, and decides where the caller's next load runs. As `"usual"`, that is its own fiber, or the
+ * background if it has a timeout. If its own background load gave nothing, it is always its own fiber (`"caller"`). If
+ * the load was interrupted, woken or abandoned, it is a `"takeover"`, which runs in the background while anybody waits.
  */
 const askAgain = <A, E, R>(
   reader: Reader<A, E, R>,
@@ -97,8 +103,7 @@ const askAgain = <A, E, R>(
   else if (isCutShort && flight.kind === "load" && reader.nextLoad === "usual") reader.nextLoad = "takeover"
   // A caller waits only once for a flight that may be another tenant's, or all tenants would load one after the other.
   reader.hasWaitedUnsure ||= since === "unsure"
-  // A private result is only for the caller who loaded it. The next load's would be private too, so this caller stops
-  // joining loads. Otherwise the callers would load one after the other.
+  // The next load's result would be private too, so this caller stops joining, or all would load one after the other.
   reader.hasGivenUp ||= result !== undefined && isPrivate(reader, one, result)
   return Effect.succeed(ReadSteps.askStep)
 }
@@ -116,7 +121,7 @@ const isOutdated = <A, E, R>(reader: Reader<A, E, R>, { flight, since }: Joined)
 
 /**
  * Whether the result is only for the caller who loaded it: it is made of that caller's tenant's data, or either caller
- * may be in a transaction that has changed the data.
+ * may be in a transaction that has changed the data. Its `ingredient` has its tags, and says what it was made of.
  */
 const isPrivate = <A, E, R>({ caller, entries }: Reader<A, E, R>, { since }: Joined, result: LoadResult<A, E>) =>
   since !== "start" &&
@@ -125,7 +130,7 @@ const isPrivate = <A, E, R>({ caller, entries }: Reader<A, E, R>, { since }: Joi
     result.ingredient?.uncommitted !== undefined ||
     Caller.mayMissWrite(caller, entries, result.ingredient?.tagKeys))
 
-/** Whether a load has failed after its caller has left, which may have closed a connection that the load was using. */
+/** Whether a takeover has failed after its starter was interrupted, which may have closed the load's connection. */
 const hasFailedAbandoned = <A, E>({ flight }: Joined, result: LoadResult<A, E>): boolean =>
   flight.role === "abandoned" && result._tag === "Failed"
 

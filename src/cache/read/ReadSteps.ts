@@ -1,6 +1,7 @@
 /**
- * Chooses what comes next for a key of a `getOrElse`, after its lookup and after its load. `AfterWait.ts` does that
- * after a wait for another caller's work, and `Read.ts` takes the steps. There are two kinds of old value:
+ * Chooses what comes next for a key of a `getOrElse`, after its lookup and after its load. Callers share either as a
+ * **flight**, which its **leader** has started. `Read.ts` takes the steps. If a caller runs inside other entries'
+ * loads, those inherit the **ingredient** of its value: its tags, their versions, and whether it is stale.
  *
  * - A **stale** value is the answer while it is reloaded in the background.
  * - A **kept** value was invalidated with `keepStale`, and the caller runs inside another entry's load, which would
@@ -98,7 +99,7 @@ export const failure = <A, E, R>(
   return kept === undefined ? answer(Exit.failCause(cause)) : fallBack(reader, kept)
 }
 
-/** Answers with a kept value. The values of the loads around the caller then become stale too. */
+/** Answers with a kept value. The loads around the caller inherit its tags, and are stale `since` the same time. */
 const fallBack = <A, E, R>({ backend, caller }: Reader<A, E, R>, { found, since, value }: Kept<A>): Next<A, E, R> => {
   EnclosingLoads.use(caller.loads, Lookup.inheritedFrom(backend, found, since))
   return answer(Exit.succeed(value))
@@ -115,7 +116,6 @@ export const afterLoad = <A, E, R>(
 ): Next<A, E, R> => {
   // The load has waited for its lock, and found the entry that another process has stored meanwhile.
   if (result._tag === "Found") return judgeStep(key, result, "lock")
-  // The loads around the caller inherit the result's tags.
   EnclosingLoads.use(reader.caller.loads, result.ingredient)
   reader.addNotStoredReason(result.notStored)
   if (result._tag === "Absent") return noValue
@@ -129,9 +129,11 @@ export const afterLoad = <A, E, R>(
 }
 
 /**
- * Answers with a loaded value. The caller that loaded it gets the value itself, unless the store is transparent
- * (`GhostDB.store`), where a miss gives the same decoded value as a hit. The other callers get copies, so that none can
- * change another's. If a part cannot be copied, each of them loads for itself.
+ * Answers with a loaded value, so that no caller can change another's. `roundTrip` decodes `json`, or else copies.
+ *
+ * - The caller that loaded it gets `value` itself, unless the store is transparent (`GhostDB.store`).
+ * - There a miss must equal a hit, so it gets `copy`, which was decoded while storing, or else a round trip.
+ * - Any other caller gets a round trip. If that shares a part with the original, it loads for itself instead.
  */
 export const withValue = <A, E, R>(
   reader: Reader<A, E, R>,
@@ -142,6 +144,7 @@ export const withValue = <A, E, R>(
   const { backend, entries } = reader
   const { json, notStored, pristine, value } = loaded
   const deliver = (delivered: A) => {
+    // The store's method `lookup` reads the value's time left from this.
     reader.answeredBy = loaded
     // This caller may name other tags than the caller that has loaded the value. `pending.loaded` passes those further
     // tags to the loads around this caller.
@@ -159,10 +162,10 @@ export const withValue = <A, E, R>(
     if (json === undefined) loaded.pristine = entries.project(value).value
     return deliver(value)
   }
-  // `copy` is the value as decoded from its JSON. `roundTrip` makes another, which `isSeparate` if it shares no part.
   if (isOwn && loaded.copy !== undefined) return deliver(loaded.copy)
   return Effect.flatMapEager(entries.roundTrip(pristine ?? value, json, backend.context), (copy) => {
     if (isOwn || copy.isSeparate) return deliver(copy.value)
+    // From now on the caller joins no flight, and loads in its own fiber.
     reader.hasGivenUp = true
     reader.nextLoad = "caller"
     return Effect.succeed(askStep)

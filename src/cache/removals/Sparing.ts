@@ -5,8 +5,11 @@
  *
  * An entry in an **envelope** records whether and when it was written. So the removal takes a **fence**, a token by
  * which the server refuses a write if another came first, reads the key, and removes it under the fence unless it is
- * spared. It does that by a put with a TTL of 0, so nothing stays that a later `delete` would take for a value. Plain
- * JSON records nothing, and is spared only if this client has put it, or by the means of `Watches.ts`.
+ * spared. It does that by a put with a TTL of 0, so nothing stays that a later `delete` would take for a value. A
+ * **fill** holds the fences, sends those puts, and notices this process's own writes of the keys meanwhile.
+ *
+ * Plain JSON records nothing. It is spared if this client has put it, or by a **watch**: a fence, taken after the
+ * original removal, that a put voids but a load does not. A removal under it thus ends only a loaded value.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -37,11 +40,11 @@ export interface Envelopes {
 
 /** Which written value a removal leaves under a key or a tag. */
 export interface Spare {
-  /** A value is spared if it was written after this time of `WriteClock`, {@link anyTime} or {@link allWritten}. */
+  /** Spares what was written after this time, in ms since 1970. Repeats have {@link anyTime} or {@link allWritten}. */
   readonly since: number
   /** Without this, a key holds plain JSON, and only this client's own put is spared, unless there is a `fence`. */
   readonly envelopes: Envelopes | undefined
-  /** A watch, taken by `Watches.take` after the original removal. While it holds, nobody has put a value. */
+  /** The watch of a key of plain JSON. While it holds, nobody has put a value. */
   readonly fence?: Fence | undefined
 }
 
@@ -93,6 +96,8 @@ type Results = Map<string, KeyResult<unknown>>
  * | `fencedPut` | nothing to spare, and a fence        | is put with a TTL of 0                                      |
  * | `add`       | no entry, and no fence               | is added with a TTL of 0, which ends only its running loads |
  * | `delete`    | nothing to spare, and no fence       | is deleted                                                  |
+ *
+ * That `add` counts as a write of the key, and so ends its loads, but cannot replace a value put since the read.
  */
 interface Step {
   readonly method: "rewrite" | "fencedPut" | "add" | "delete"
@@ -153,7 +158,7 @@ const removeOnce = Effect.fnUntraced(function* (
   const adds = steps.flatMap(({ entry, method }) => (method === "add" ? entry : []))
   // A rewrite may lack a fence, so this process's later writes must wait for its answer.
   const holdsWrites = steps.some(({ method }) => method === "rewrite")
-  // A retry must also end the values that were put before its first attempt, and not only loaded ones.
+  // Only a retry has a real time, that of its last sending. It must also end the values that were put before then.
   const isRetry = puts.some(({ key }) => (spares.get(key) ?? spareNothing).since > anyTime)
   const options = isRetry ? { strict: true } : onlyLoadsOptions
   const answers = new Map(puts.length === 0 ? [] : yield* fill.store(puts, options, { holdsWrites }))
@@ -201,8 +206,8 @@ export const remove = Effect.fnUntraced(function* (
   for (let attempt = 0; attempt < attempts && remaining.length > 0; attempt++) {
     const [asked, targets] = [remaining, remaining.map((key) => ({ key }))]
     const once = (fill: Fill.Fill) => removeOnce(backend, fill, asked, spares, results)
-    // A user's wrapper gets no fences (`resume`), and so a real `delete`, unless only loaded values may be ended.
-    // `isExact` lets the server keep the entry while it is fenced.
+    // `announce` tells this process's running loads of the write. `Fill.run` takes fences, and `Fill.resume` does not,
+    // so a user's wrapper gets a real `delete`. `isExact` lets the server keep the entry while it is fenced.
     remaining = yield* announce(backend.context, asked, undefined, () =>
       backend.wrapper === undefined || asked.some(endsOnlyLoads)
         ? Fill.run(backend, targets, { kind: "replace", isExact: true }, once)

@@ -1,6 +1,9 @@
 /**
- * Works out, once for each call, which entries of a store a reader may use. Normally those are all entries of its
- * tenant. Three members of `ReadAccess` restrict that:
+ * Works out, once for each call, which entries of a store a reader may use. Normally those are all of its tenant's
+ * **view** of the store. The `owner` of a caller's **namespace** is its tenant, `nobody` **outside** any namespace, or
+ * `everybody` if it may work for several, which is **ambiguous**. `rule` is the store's option `namespace`. By default
+ * or with `"optional"`, callers outside have a view of their own, `root`. With `"required"` they are refused, and with
+ * `"common"` all callers share `root`. Three members of `ReadAccess` restrict a reader further:
  *
  * - `bypass`: the caller does not ask the cache at all. It is in a transaction whose end this package tracks, or may
  *   work for several tenants, or has given a bad key, or the cache is off.
@@ -34,8 +37,8 @@ import { type Parts, withCaller } from "./Access.ts"
 import type { Keyed, Views } from "./TenantViews.ts"
 
 /**
- * The caller's namespace. A resolver's batch may work for several tenants, but if its own fiber has none, a store with
- * `namespace: "required"` must refuse it. So it counts as outside any namespace there, for which `views.of` throws.
+ * The caller's namespace. A resolver's batch may hold several tenants' requests, and then just bypasses the cache. But
+ * if its fiber has no tenant, a `"required"` store must refuse it. So it counts as outside, and `views.of` throws.
  */
 const namespaceOf = <A, R, K>({ fiber, namespace }: Caller.Caller, views: Views<A, R, K>): Namespaces.Namespace => {
   const lacksRequired = views.rule === "required" && !CurrentNamespace.hasTenant(fiber)
@@ -43,8 +46,8 @@ const namespaceOf = <A, R, K>({ fiber, namespace }: Caller.Caller, views: Views<
 }
 
 /**
- * The data that the caller is changing, if any: inside `invalidating`, or by the removals of its untracked transaction.
- * `rule` is the store's option `namespace`.
+ * The data that the caller is changing, if any: the keys and tags of an `invalidating(…)` whose write it runs in, and
+ * those that it has removed in a transaction whose end this package does not track.
  */
 const ownWritesOf = <A, R>(
   caller: Caller.Caller,
@@ -58,7 +61,8 @@ const ownWritesOf = <A, R>(
   // A load can acquire any tag while it runs, if its entry has room for tags. `encodeKey` checks the call's keys.
   const mayHaveTags = format.hasEnvelope || tagKeys([]).length > 0
   const affectsLoads = mayHaveTags && Changes.includeTags(changes)
-  // A tenant's write also invalidates the same key outside namespaces. Without a `rule`, the reverse holds too.
+  // Which writes count besides those of the exact key. For `"outside"`, any tenant's write of the same key does. For
+  // `"tenant"`, a write of it without a tenant does, which ends tenants' entries only in a store without a `rule`.
   const side = owner === Owners.nobody ? "outside" : rule === undefined ? "tenant" : undefined
   return { changes, affectsLoads, side }
 }
