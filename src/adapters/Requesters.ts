@@ -2,7 +2,8 @@
  * Finds out who made each request in a resolver's batch. Effect runs a batch with the context of the first caller, and
  * each other caller's context is only in its `Request.Entry`. But the cache must serve each caller by its own
  * **namespace** (its tenant's keys) and transaction, and pass tags on to its own **loads**: the computations of cached
- * values that it runs inside.
+ * values that it runs inside. Say that the tenants A and B each request user 7. Run as A, the batch would give B the
+ * entry of A. So `splitting` runs each tenant's requests apart.
  */
 import * as Arr from "effect/Array"
 import * as Context from "effect/Context"
@@ -21,20 +22,22 @@ import * as EnclosingLoads from "../cache/tags/EnclosingLoads.ts"
 import * as CallerIdentity from "../core/runtime/CallerIdentity.ts"
 
 /**
- * What stores know of the caller that has made a request. It may be in the database driver's `driverTransaction`, and
- * surely is if `isInside`. `changes` are the calls of `invalidating`, the user's wrapper for a write, that it is in.
+ * What stores know of a request's caller. `transaction` is one of Effect's `SqlClient` or of `Transactions`.
+ * `driverTransaction` is one on a wrapped driver, such as a `BEGIN` on `pg`: the caller may be in it, and surely is if
+ * `isInside`. `changes` are the calls of `invalidating`, the user's wrapper for a write, that the caller is in.
  */
 export interface Requester
   extends Pick<Caller.Caller, "changes" | "driverTransaction" | "isInside" | "loads" | "namespace" | "transaction"> {
   /** The caller's `loads` in the form that a fiber inherits. What another fiber reads in it counts as read by them. */
   readonly frame: Frames.Frame | undefined
-  /** True if the caller may be in a transaction that has written, but nothing shows whether it is. */
+  /** True if the caller is not `isInside`, but may still be in a driver's transaction that has written. */
   readonly isUnsure: boolean
   /** A batch runs in one fiber, so requests may share one only if this text is equal. */
   readonly role: string
 }
 
-/** `auditing` is set inside an audit, which runs a load again to check a cached value. */
+// `owner` is the tenant. A namespace `mayBeLost` if the process has tenants, but the caller has none and has not opted
+// out, as after a `runPromise`. `auditing` is set inside an audit, which runs a load again to check a cached value.
 const roleOf = ({ auditing, isInside, namespace }: Caller.Caller): string =>
   `${namespace.owner}:${Namespaces.mayBeLost(namespace)}:${isInside}:${CallerIdentity.nameOf(auditing)}`
 
@@ -60,11 +63,12 @@ const known = new WeakMap<object, Requester>()
 export const of = <Req extends Request.Any>(entry: Request.Entry<Req>): Requester => {
   const requester = known.get(entry)
   if (requester !== undefined) return requester
-  // This declares that the resolver knows who has made the current fiber's request. The cache must assume of any other
-  // request that it may be in any batch, and so that all batches work for its load and its tenant.
+  // This declares that the resolver knows who has made the current fiber's request. Otherwise the fiber might be
+  // waiting for any batch, so its load would get the tags of whatever any batch reads, and batches would count as
+  // possibly working for its tenant.
   Watched.announceRequest()
   const read = Effect.withFiber((fiber) => Effect.succeed(ofFiber(fiber)))
-  // `runSync` would add a scheduler to the context, by which this package recognizes the fiber of a batch.
+  // `runSync` would add a scheduler to the context. Effect does so for a batch, so the fiber could pass for one.
   const exit = Effect.runForkWith(entry.context)(read).pollUnsafe()
   if (exit?._tag !== "Success") throw new Error("the fork has not ended")
   known.set(entry, exit.value)
@@ -102,7 +106,7 @@ export const splitting = <Req extends Request.Any>(
     }
   })
 
-/** Whether the request's caller may work for several tenants, as a resolver without `Resolver.forCallers` does. */
+/** Whether the caller may work for any tenant (`everybody`), as a resolver without `Resolver.forCallers` may. */
 export const isAmbiguous = <Req extends Request.Any>(entry: Request.Entry<Req>): boolean =>
   of(entry).namespace.owner === Owners.everybody
 
@@ -131,14 +135,15 @@ const copyOf = <Req extends Request.Any>(entry: Request.Entry<Req>, onComplete: 
   return copy
 }
 
-/** Resolves a group of requests with the services of its first caller, as part of the loads of all its callers. */
+/** Resolves a group with its first caller's services, in a joined frame, so that all its callers' loads get tags. */
 const asCallers = <Req extends Request.Any, E>(
   group: Arr.NonEmptyArray<Request.Entry<Req>>,
   resolve: (entries: typeof group) => Effect.Effect<void, E>
 ): Effect.Effect<void, E> => {
   const requesters = Arr.map(group, of)
   const frames = [...new Set(requesters.flatMap(({ frame }) => frame ?? []))]
-  // A namespace lists the loads that have entered it themselves, rather than inherited it from their callers.
+  // A value for all tenants is not shared if its load reads a tenant's entry, unless the load has entered that
+  // namespace itself. `namespace.loads` lists such loads, so the group's namespace needs those of every caller.
   const enteredBy = requesters.flatMap(({ namespace }) => namespace.loads)
   const body = Namespaces.within(
     { ...requesters[0].namespace, loads: enteredBy },
@@ -159,7 +164,7 @@ export const withContext = <A, E, R>(
   Effect.updateContext(part, (ofBatch: Context.Context<never>) => {
     const span = Context.getOrUndefined(ofBatch, Tracer.ParentSpan)
     // A load that runs promises is also found through an `AsyncLocalStorage`. Here that has the load of the batch's
-    // first caller, who may belong to another part, and this flag says so.
+    // first caller, who may belong to another part. The flag makes the cache ignore that load.
     const own = EnclosingLoads.hasAsyncStorage() ? Context.add(context, EnclosingLoads.IsPartOfBatch, true) : context
     // `PgCache` keys a result by the services that its load reads, and a `Context.merge` would read them all.
     return span === undefined ? own : Context.add(own, Tracer.ParentSpan, span)

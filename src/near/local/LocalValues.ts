@@ -1,7 +1,8 @@
 /**
  * Cached values that only this process has, those of a query with `local: true`. They live in a consistent near cache,
- * whose **channel** reports each write of a tag. A value is valid while none of its tags has been reported since its
- * load began, and the channel has not broken. So no server stores it.
+ * whose **channel** reports the keys that are written on the servers. Expiring a tag writes such a key, its **tag
+ * version**. A value is valid while no version of its tags has been reported since its load began, and the channel has
+ * not broken. So no server stores it.
  *
  * A store's read calls `enter`, which waits for the servers to **confirm** that they have reported all earlier writes,
  * and then `find`. On a miss, it calls `watch`, runs the load, and calls `keep` if the watch has seen no write of the
@@ -29,6 +30,7 @@ import { FlushMarker } from "./FlushMarker.ts"
 import { type IndexedTags, TagIndex } from "./TagIndex.ts"
 import { TagWatches } from "./TagWatches.ts"
 
+/** The near cache's means to add and drop values. Stores read them through its other interface, `Memory`. */
 export interface Host extends Pick<NearEntries, "drop" | "holdLocal"> {
   readonly context: ClientContext
   readonly now: Memory["now"]
@@ -48,7 +50,7 @@ export interface LocalValues {
   readonly allWritten: () => void
 }
 
-/** What memory has attached to a local value. */
+/** What a local value has in `kept`, the member of a near cache's entry that is reserved for a store's own data. */
 class Local {
   readonly found: Found
   readonly tags: IndexedTags
@@ -65,7 +67,7 @@ const bytesOfLocal = 1200
 /** A local value records no tag versions (`seen`), since reports end it, and not a comparison of versions. */
 const noRecords: ReadonlyArray<string> = []
 
-/** A value's key in memory. It borrows a reserved prefix under which a near cache holds nothing from a server. */
+/** A value's key in memory. It borrows the outbox's prefix, since a near cache holds no server's entry under that. */
 const memoryKeyOf = <A, R>({ entries }: Use<A, R>, key: string) =>
   ReservedKeys.ofOutbox(`${entries.format.version?.()}\0${key}`)
 
@@ -73,6 +75,8 @@ const memoryKeyOf = <A, R>({ entries }: Use<A, R>, key: string) =>
 const foundOf = <A, R>(use: Use<A, R>, prepared: Prepared, tags: IndexedTags, decoded: Decoded | undefined): Found => {
   const { json, loadedAt } = prepared
   const { key, value } = prepared.entry
+  // These are copied from the entry as a server would hold it: its expiry, its load's duration (`took`), whether it is
+  // made from a stale value (`isKept`), and the number of the last server fault before its load (`faultEpoch`).
   const entry = Result.map(use.entries.format.read(value), ({ _tag, faultEpoch, expiresAt, isKept, took }) => ({
     _tag,
     faultEpoch,
@@ -85,11 +89,12 @@ const foundOf = <A, R>(use: Use<A, R>, prepared: Prepared, tags: IndexedTags, de
     seen: noRecords,
     tags: tags.names
   }))
+  // This tells the next load the tags. No version has been read (`states`), and none makes it stale (`staleSince`).
   const compared = { entry: { loadedAt, seen: noRecords, tagKeys: tags.keys }, states: noStates }
   return { _tag: "Found", key, json, entry, decoded, compared, isInvalidated: false, staleSince: Infinity }
 }
 
-/** The result for a value that has ended: an invalidated entry, so that statistics can tell why it is loaded again. */
+/** An ended value as an invalidated entry, so that statistics can tell why. Tags in doubt get an unknown version. */
 const ended = ({ found }: Local, tagsInDoubt: Iterable<string> | undefined): Found => {
   const states = new Map(Array.from(tagsInDoubt ?? [], (tagKey) => [tagKey, TagState.unknown]))
   return { ...found, isInvalidated: true, compared: { ...found.compared, states } }

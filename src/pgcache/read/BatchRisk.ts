@@ -1,20 +1,22 @@
 /**
- * Says when a query's misses must be cached although that does not pay. The cache observes what a cached call reads,
- * and knows nothing of a **skipped** one. So a batch that a skipped call begins, as of a `RequestResolver` or a
- * DataLoader, spoils the results of the observed calls that join it: it may have run with another user's services.
+ * Says when a query's misses must be cached although that does not pay. Each query has one instance. Such a miss is
+ * normally **skipped**: it runs unobserved and is not stored, but for a rare **trial** of whether caching pays again.
+ *
+ * 1. Ann's skipped call begins a `RequestResolver`'s batch. Nothing records which of her services the batch reads.
+ * 2. Bob's observed call joins it. The answer is **foreign**: it may be made for Ann, so his result is not stored.
  */
 import * as ClientContext from "../../core/backend/ClientContext.ts"
 import type { AnyCall } from "./QueryCall.ts"
 import type { Load } from "./QueryLoad.ts"
 import * as Services from "./Services.ts"
 
-/** Whether a skipped call of the layer may have begun a resolver's batch, and whether a batch has spoiled a result. */
+/** Whether a skipped call of the layer may have begun a batch, and whether a foreign answer has spoiled a result. */
 const layerStateOf = ClientContext.slot(() => ({ hasSkippedBatch: false, hasSpoiledResult: false }))
 
 export class BatchRisk {
   readonly #layer: ReturnType<typeof layerStateOf>
   #asksResolver = false
-  /** Whether it has awaited a promise that no statement explains, as that of a DataLoader. */
+  /** Whether a load of the query has awaited a promise that no SQL statement explains, as that of a DataLoader. */
   #awaitsUnknownPromise = false
 
   constructor(context: ClientContext.ClientContext) {
@@ -22,10 +24,11 @@ export class BatchRisk {
   }
 
   forbidsSkipping({ query }: AnyCall): boolean {
-    // Otherwise the few calls that are cached on trial could be spoiled for ever.
+    // Otherwise skipped calls could spoil every trial, and the query would never be cached again.
     if (this.#asksResolver && this.#layer.hasSpoiledResult) return true
-    // With the option `reads`, a result is stored despite such a promise. A DataLoader's batch reads the
-    // `AsyncLocalStorage` of its first caller, so if the query reads one, that call must be observed too.
+    // If the user names the query's rows by the option `reads`, a result is stored despite such a promise. But a
+    // DataLoader's batch reads the `AsyncLocalStorage` of its first caller. So if one of the services that the query
+    // has read is such a storage (`storageOf`), all calls must be observed, to see whose value a batch has used.
     const mayStoreLoaderResult = this.#awaitsUnknownPromise && query.hasReads
     return mayStoreLoaderResult && query.services.known.some(({ key }) => Services.storageOf(key.key))
   }
@@ -37,11 +40,13 @@ export class BatchRisk {
   onLoaded(load: Load): void {
     const { recording, refusal } = load
     if (recording === undefined) return
+    // A batch has sent one of the load's statements, has run with its context, or has given it a foreign answer.
     this.#asksResolver ||= recording.hasBatch || recording.hasBegunBatch || recording.hasForeignAnswer
     this.#awaitsUnknownPromise ||= recording.hasUnseenPromise
     if (!recording.hasForeignAnswer) return
     this.#layer.hasSpoiledResult = true
-    // The batch may be a skipped call's, which is not the user's fault. `isGuess` suppresses the refusal's warning.
+    // A `refusal` says why a result is not stored, in a warning. The batch may be a skipped call's, which is not the
+    // user's fault, so `isGuess` suppresses that warning.
     if (this.#layer.hasSkippedBatch && refusal !== undefined) load.refusal = { ...refusal, isGuess: true }
   }
 }

@@ -29,7 +29,7 @@ import type { Content, Join, Moment } from "../memory/Memory.ts"
 import * as Moments from "./Moments.ts"
 import type { Spy } from "./Spy.ts"
 
-/** What an audit's further run of a load learns from the queries inside it. */
+/** An **audit** checks a cached result by running its load again. This is what that run learns from inner queries. */
 export interface Rerun {
   /** True if it has read a query with `audit: false`, which may lag, so that a difference proves nothing. */
   isInconclusive: boolean
@@ -50,7 +50,8 @@ export class Load implements QueryLoads.QueryLoad {
   readonly _tag = "QueryLoad"
   readonly log: Log | undefined
   readonly rerun: Rerun | undefined
-  // A `GhostDB.store` that is read inside this load expects these two members, which its own loads have.
+  // A `GhostDB.store` that is read inside this load expects these two members, which its own loads have. Here `holder`
+  // names the query and says that it takes no tags from stores, and `hasDeclared` that `dependsOn` has given it none.
   readonly holder: Holder
   hasDeclared = false
 
@@ -111,8 +112,9 @@ export class Load implements QueryLoads.QueryLoad {
   expiresAt = Infinity
   /** Whether its value changes with time, and so ends the values that are made of it. */
   isTimed = false
-  /** The timestamps in its rows that are closest after and before `startTime`. {@link Content} says what they do. */
+  /** The first timestamp in its rows after `startTime`. A comparison with the clock flips then, so the value ends. */
   nextTime: Moment | undefined
+  /** The last one before `startTime`. An outer load that began before that time must expire at it. */
   lastTime: number | undefined
 
   constructor(
@@ -138,9 +140,10 @@ export class Load implements QueryLoads.QueryLoad {
   }
 
   /**
-   * The sequence number at which an inner query in the load's own fiber counts as begun. Suppose that the load relies
-   * on confirmation 10. Until its fiber has waited, this gives 9, so that confirmation 10 serves the inner query too.
-   * If the load's call, say 12, has skipped its confirmation, it gives 12, and after any wait a new number.
+   * The sequence number at which an inner query in the load's own fiber counts as begun. The group keeps its first
+   * number until the fiber has waited, or for a second at most. Meanwhile a load that relies on confirmation 10 gives
+   * 9, so that 10 serves the inner query too. If its call, say 12, has skipped its confirmation, it gives 12.
+   * Afterwards the load may have written, so the group's new number makes the inner query wait for a new confirmation.
    */
   sinceOfInner(fiber: Fiber.Fiber<unknown, unknown>): number {
     const since = this.group === undefined ? ReadGroups.tick() : ReadGroups.sinceIn(this.group, fiber)
@@ -218,7 +221,8 @@ export class Load implements QueryLoads.QueryLoad {
 
   refuse(refusal: Refusal.Refusal): void {
     if (!this.isRunning || this.log === undefined) return
-    // The first call's reason is reported, in place of one from `keepPrivate`, which an outer query might excuse.
+    // Unless the load is unguarded already, this reason replaces one from `keepPrivate`. An outer query may be stored
+    // despite that one, as with a `ttl` after a read of the clock, but never despite this one.
     if (!this.isUnguarded || this.refusal === undefined) this.refusal = refusal
     this.isUnguarded = true
     this.isPrivate = true

@@ -25,8 +25,10 @@ import * as Values from "./Values.ts"
 export const make = (call: AnyCall, flight?: Flight): Load => {
   const { cache, reliesOnConfirmation, skipsConfirmation, outer, query, since } = call
   const load = new Load(cache.log, query, reliesOnConfirmation, outer[0]?.rerun)
-  // The call has not waited for the query for new changes, but a hit inside its load still has to.
+  // A confirmation is a query for new changes. A sure miss may skip it and rely on an earlier one, but a hit inside its
+  // load needs one from after `since`. `rerun` is set inside an audit, which loads a cached value again to check it.
   if (skipsConfirmation) load.unconfirmedSince = since
+  // An owner is a waiting caller who still holds the services that the load reads. Without one, they may have closed.
   load.hasOwner = flight?.hasOwner ?? (() => call.hasOwner())
   return load
 }
@@ -64,12 +66,13 @@ export const run = <A, E, R>(call: Call<A, E, R>, load: Load, flight?: Flight) =
     if (openTransactions !== undefined && mayBeInside(openTransactions, load, Exit.isFailure(exit))) load.keepPrivate()
     for (const other of outer) other.inherit(load)
     for (const other of outer) other.expireAt(load.nextTime)
+    // It has had an input whose changes nobody reports, and must not be shared. The outer loads are then refused too.
     const isRefused = load.isUnguarded && load.isPrivate
     if (isRefused) for (const other of outer) other.refuse(Refusal.make("inner"))
     load.millis = Fibers.now(clock) - startedAt
     call.countLoad(exit, load.millis)
     if (Exit.isSuccess(exit) || Cause.hasInterrupts(exit.cause) || flight === undefined) return Effect.void
-    // A failure is never stored, but the callers who wait for the flight may share it.
+    // A failure is never stored, but waiting callers may share it. The admission counts it, to judge if caching pays.
     admissionOf(call).onLoaded(call, load)
     if (!load.isPrivate && load.hasOwner()) flight.outcome = outcomeOf(call, load, { failure: exit.cause })
     return Effect.void
@@ -83,6 +86,7 @@ export const run = <A, E, R>(call: Call<A, E, R>, load: Load, flight?: Flight) =
   })
 }
 
+/** Adds what expires outer loads: whether it changes with time, and its rows' timestamps next to the load's start. */
 const withTimesOf = <A>({ isTimed, lastTime, nextTime }: Load, prepared: Values.Prepared<A>): Values.Prepared<A> => ({
   ...prepared,
   content: { ...prepared.content, isTimed, nextTime, lastTime }
@@ -90,7 +94,8 @@ const withTimesOf = <A>({ isTimed, lastTime, nextTime }: Load, prepared: Values.
 
 /** Whether a load may have read uncommitted rows of a transaction around it, without its statements showing that. */
 const mayBeInside = (around: DriverTransactions.Around, load: Load, hasFailed: boolean): boolean => {
-  // No tags are given if they may be incomplete.
+  // A load that has failed, or whose statements were not turned into tags, gives none, so that any write counts.
   const tags = () => (hasFailed || load.lacksOwnTags ? [] : [...load.tags, ...tagsOfJoins(load.joins)])
+  // A transaction may have served it if it has run a statement of any load since this one began.
   return DriverTransactions.mayHaveServed(around) || DriverTransactions.uncommitted(around, tags).length > 0
 }

@@ -17,8 +17,12 @@
  * - **The load fails.** A gets the failure, which may be that of one connection. B begins a second flight, which C
  *   joins. If that fails too, C takes its failure, so that a failing query does not run once for each caller.
  * - **The result cannot be shared**, as when the load writes. B and C each run their own. If that recurs, the query's
- *   later callers do not wait in the first place.
- * - **A leaves.** `Ownership.ts` decides whether the load goes on.
+ *   later callers do not wait in the first place (`isShareable`).
+ * - **A leaves.** The load goes on only while it `hasOwner`: a waiting caller who holds each service that it has read.
+ *
+ * A **confirmation** is a query for new changes. A call `isConfirmed` once one from after its start has been applied. A
+ * sure miss may skip it, and rely on an earlier one. The reads inside `PgCache.together` share one confirmation until
+ * their fiber waits for anything else, since it may then have written. `ReadGroups` detects such waits.
  */
 import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -63,6 +67,7 @@ export class Caller<A, E, R> implements KeyState.Waiter {
   readonly call: Call<A, E, R>
   readonly key: KeyState.KeyState
   readonly resources: CallerResources
+  /** Each flight that it has joined, with the tags that were `unchanged` then, and so need no second check. */
   readonly joined = new Map<Flight, Tags>()
   ownFlight: Flight | undefined
   /** The result of its own flight. */
@@ -101,8 +106,7 @@ export class Caller<A, E, R> implements KeyState.Waiter {
     // If the flights all have a pool that this caller lacks, they may be waiting for a connection that it holds.
     const isOverdue = running.some(({ dueAt }) => dueAt <= now)
     if (isOverdue && this.resources.lackWhatAllHave(running.map(({ resources }) => resources))) return this.#lead()
-    // A frame is a run of a load that this call is inside. Waiting for a flight that waits for such a frame would be a
-    // deadlock, as when two keys read each other.
+    // A flight may wait for a load around this call (`frame`), as when two keys read each other. Waiting would hang.
     const frame = Frames.innermost.of(call.fiber)
     const awaitable = running.filter((flight) => !Frames.waitsFor(flight, frame))
     let until = this.#join(awaitable, now)
@@ -119,11 +123,12 @@ export class Caller<A, E, R> implements KeyState.Waiter {
   /** Joins the flights that may serve it, and says when the last will be overdue. Without any, that is `now`. */
   #join(flights: ReadonlyArray<Flight>, now: number): number {
     const { call, joined } = this
+    // A running load may not know its tags yet, so those of the key's last result are checked for changes too.
     const { expectedTags } = this.key
     let until = now
     for (const flight of flights) {
-      // Such a flight has given its leader the value, and is only finding out its tags. It will then store the result,
-      // so the caller awaits its end without joining it.
+      // A flight that `hasAnswered` has given its leader the value, and is only finding out its tags. It will then
+      // store the result, so the caller awaits its end without joining it.
       const isAboutToStore = flight.hasAnswered && call.isConfirmed
       if (!isAboutToStore) {
         const unchanged = flight.dueAt > now ? (joined.get(flight) ?? flight.join(call, expectedTags)) : undefined
@@ -148,7 +153,7 @@ export class Caller<A, E, R> implements KeyState.Waiter {
       this.#resume = shortLived(() => {
         stop()
         resume(Effect.void)
-        // A write may have happened during this wait, which the next read in `PgCache.together` must notice.
+        // Callers are woken in one loop, with no microtask between them by which `together` would notice their waits.
         ReadGroups.endTurn()
       })
       const timer = millis === undefined ? undefined : setTimeout(this.#resume, Math.ceil(millis))
@@ -171,7 +176,7 @@ export class Caller<A, E, R> implements KeyState.Waiter {
       joined.delete(flight)
       const { outcome } = flight
       this.#hasWaitedInVain ||= flight.load?.isPrivate === true
-      // The keys differ if the load has read a new service, such as the user, that is another for this caller.
+      // `memoryKey` gains each service that a load reads, so the leader's may differ by now, as for another user.
       if (outcome === undefined || outcome.memoryKey !== call.memoryKey) continue
       if ("failure" in outcome.result) {
         if (!this.mayTakeFailure()) continue
@@ -238,7 +243,7 @@ export class Caller<A, E, R> implements KeyState.Waiter {
     this.ownFlight = flight
     key.running = [...key.running, flight]
     timing.onStart(call.isConfirmed, now)
-    // `#lookAgain` hides the wait for a cache server from `PgCache.together`, which must first notice earlier waits.
+    // This makes `together` notice earlier waits now, since `#lookAgain` has it ignore the wait for a cache server.
     if (call.cache.servers !== undefined) ReadGroups.sinceOf(call.fiber)
     const work = Effect.withFiber((fiber: Fiber.Fiber<unknown, unknown>): Effect.Effect<A, E, R> => {
       if (flight.hasEnded) return Effect.interrupt

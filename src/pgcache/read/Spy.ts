@@ -10,7 +10,9 @@
  * 2. In the same operation, Effect sets the copy as the fiber's context. The patch wraps it in a recording map again.
  * 3. A copy that does not go to a fiber at once may be read unseen, so the whole context counts as read.
  *
- * `waits` tracks the load's fibers. Its `recording` collects the load's statements, and is open until the load ends.
+ * `waits` tracks the load's fibers. Its `recording` collects the load's statements, and is open until the load ends. A
+ * `RequestResolver`'s batch runs with the context of one load, its **host**. Another load may use its answer only if
+ * each service that the batch has read is equal for both, and those services then count as read by that load too.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -47,12 +49,13 @@ export class Spy implements Waits.Reader, Listener, BatchReads.LoadReads {
   readonly waits: Waits.Waits
   /** The services that the load has read, each with its **fingerprint** then: the text that stands for it in a key. */
   readonly read = new Map<string, string>()
+  /** Whether the load has read Effect's `Random`, which keeps its result from being stored. */
   readsRandom = false
-  /** How often the load has read a service, and how often a store, counting repeated reads too. */
+  /** These count repeated reads too. If one grows while the result is copied, a getter in it depends on the caller. */
   serviceReads = 0
   storeReads = 0
   onNewService: ((name: string) => void) | undefined
-  /** `LoadReads` explains these two, which only a resolver's shared batch needs. */
+  /** What a batch of this load may have read, and whether a copy after the load's end lets it read anything unseen. */
   batchReads: Set<string> | undefined
   hasLateCopy = false
   /** The fiber that has last copied the services, and its operation count then, until a fiber gets that copy. */
@@ -158,11 +161,12 @@ export class Spy implements Waits.Reader, Listener, BatchReads.LoadReads {
   join(batch: Waits.BatchContext, own: Context.Context<never>): boolean {
     const host = listenerOf(batch.context)
     if (!(host instanceof Spy)) return false
+    // A batch's reads of stores are reported to the load whose async context it has, which may be any of these.
     const involved = [this, host, ...batch.readers].filter((reader) => reader instanceof Spy)
     return BatchReads.join(this, host, involved, batch, own)
   }
 
-  /** Notes a read that may be a batch's, since it is not made by one of the load's fibers outside any batch. */
+  /** Notes a read for `join`, unless one of the load's own fibers makes it outside any batch, and so for no other. */
   #recordForBatches(name: string): void {
     if (Waits.isApartFromBatches(this.waits)) return
     this.batchReads ??= new Set()
@@ -196,6 +200,7 @@ export class Spy implements Waits.Reader, Listener, BatchReads.LoadReads {
   /** Patches a fiber's `setContext`, so that each context that it gets during the load has a recording map. */
   #patch(fiber: AnyFiber): void {
     const { setContext } = fiber
+    // `shortLived` returns the function as it is, and only keeps V8 from allocating it among long-lived objects.
     fiber.setContext = shortLived((context) => {
       const isSeen = !this.waits.recording.isOpen || this.sees(context)
       if (!isSeen && this.#isCopying()) this.#pendingCopy = undefined

@@ -1,8 +1,12 @@
 /**
  * The supervisor that watches the fibers of each load (a computation of a cached value) as they start, wait and wake.
- * `Waits.ts` has their state, and the rules: a wait that is not **excused**, as one for a statement is, may have read
- * data whose changes nobody reports. `onUnseen` notes such a wait, after which a value is cached only if the user names
- * its rows. `refuseBatch` keeps it from being cached at all. A **batch** is one run of a `RequestResolver`.
+ * A wait that is not **excused**, as one for a statement is, may have read data whose changes nobody reports. After
+ * `onUnseen`, the value is cached only if the user names its rows. After `refuseBatch` it never is: a **batch**, one
+ * run of a `RequestResolver`, may have made its answer with another caller's services, which is called "foreign".
+ *
+ * A load's `waits` counts its **events**, such as the starts and ends of statements, and `isActive` in the event loop's
+ * turn of the last. `onPromise` drives the **check of promises**, which calls a wait unseen if it outlasts the
+ * microtasks with no statement running. A fiber's `excuses` counts the excused operations that it is inside.
  */
 import * as Context from "effect/Context"
 import * as Fiber from "effect/Fiber"
@@ -34,8 +38,8 @@ const startBatch = ({ recording }: Waits, starter: Waits): StartedBatch => ({
 const supervisor: Supervisor.Supervisor = {
   onStart: (fiber, parent) => {
     if (parent !== undefined) forkHooks.get(parent)?.(fiber)
-    // A load's first fiber and a batch's have no parent. They find their load by their context, and a batch's `starter`
-    // is the fiber whose request has set it off.
+    // A load's first fiber and a batch's have no parent, and find their load by their context. `starter` is the state
+    // of the fiber that has started this one. A batch keeps that fiber's load as its own `starter`.
     const starter = fiberStates.get(parent ?? Fiber.getCurrent() ?? fiber)
     const [recording] = parent === undefined ? Callers.recordingsOf(EnclosingLoads.of(fiber)) : []
     const waits = recording === undefined ? starter?.waits : recording.waits
@@ -61,6 +65,7 @@ const supervisor: Supervisor.Supervisor = {
     if (awaited === undefined) {
       state.awaitsPromise = true
       state.awaitsRequest = false
+      // A batch that first waits before a request is made may answer it with older data, so both moments are noted.
       state.blockedAt = ReadGroups.tick()
       if (state.batch !== undefined) state.batch.beganAt ??= state.blockedAt
       state.waits.onPromise(1)
@@ -76,7 +81,7 @@ const supervisor: Supervisor.Supervisor = {
     waits.onPromise(-1)
     // No fiber is running when a promise ends.
     const answerer = Fiber.getCurrent()
-    // The check of promises skips a wait that it finds to be a request, so nothing has checked such a wait.
+    // `awaitsRequest` is set if the check of promises has taken this wait for a request, and so has not judged it.
     const wasSkipped = state.awaitsRequest
     // If this version of Effect does not show requests, any wait that a fiber ends may be one.
     const isRequest = EffectInternals.showsRequests() ? isRequesting(state, fiber) : answerer !== undefined
@@ -85,7 +90,7 @@ const supervisor: Supervisor.Supervisor = {
       if (answer === "foreign") waits.recording.refuseBatch()
       else if (answer === "unseen") waits.recording.onUnseen()
     }
-    // A promise has answered a request, and nothing shows which batch the promise works for.
+    // A promise has answered a request. It may work for anybody's batch, unless one of this load's own is running.
     else if (isRequest && !hasOwnBatch(waits)) waits.recording.refuseBatch()
     else if (wasSkipped) waits.recording.onUnseen()
     // The promise is explained only by a statement's event since the fiber last woke, in this turn of the event loop.
