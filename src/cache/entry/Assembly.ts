@@ -7,6 +7,9 @@
  *       "tags": ["pages"], "seen": [<its version>],    ends with expireTags(["pages"])
  *       "stores": { "user:": <its version> },          ends when that store is cleared
  *       "inner": { "user:7": <its version> } }         ends when that key is written
+ *
+ * If one load makes many entries from many cached keys, their common `inner` is stored once, under a key of its own.
+ * That is the **batch's record**, which each entry names in `batch`.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -22,7 +25,7 @@ import * as Databases from "./Databases.ts"
 import type { Entries } from "./Entries.ts"
 import * as EntryFormat from "./EntryFormat.ts"
 
-/** What an entry is made of. Times are in milliseconds. */
+/** What an entry is made of. Times are in milliseconds. `isOfLoader` marks a cached failure of `getOrElseMany`. */
 export interface Content extends Pick<EntryFormat.StoredEntry, "_tag" | "isLoaded" | "isOfLoader" | "tags" | "took"> {
   readonly key: string
   readonly json: Json
@@ -110,8 +113,10 @@ export const entryOf = <A, R>(
     // A value that was made from a stale one is marked like a value that `keepStale` has invalidated.
     isKept: Number.isFinite(staleSince),
     isLoaded,
-    // By these two, a reader tells whether an outage or a network partition may have hidden a removal from the entry.
+    // Numbers the last fault before the load in which a server may have missed removals. A later one may end the entry.
     faultEpoch: writtenAt === undefined ? faultEpoch : undefined,
+    // If the load has used cached values: the span from the client's last news of network partitions before that use,
+    // until now. If a partition turns out to overlap it, those values may have missed a write, and the entry is a miss.
     composed: isLoaded && Number.isFinite(partitionsKnownAt) ? [partitionsKnownAt, now] : undefined,
     isOfLoader,
     writtenAt,

@@ -11,8 +11,9 @@
  * 2. That of `todos` differs, so a third also inspects the triggers, which gives a new `catalog`.
  * 3. Its answer is applied: its records expire their tags, and `Drops.ts` drops the entries of `todos`.
  *
- * Results also depend on other **definitions**, such as views and functions, of which the `deriver` keeps a copy. Those
- * are checked only once a second, and have a marker of their own.
+ * Results also depend on other **definitions**, such as views and functions, and have a tag for each. The `deriver`,
+ * which finds a statement's tags from its query plan, keeps a copy of them, and `refresh` updates that. This is due
+ * only once a second, and a second marker, `markerOfAll`, can save it. `catalog` remembers both kinds of marker.
  */
 import * as Effect from "effect/Effect"
 import { isTag as isDefinition } from "../../tables/catalog/Catalog.ts"
@@ -85,7 +86,8 @@ export class Follower {
     const versionOfCopy = deriver.version()
     if (catalog === undefined || versionOfCopy === undefined || !this.hasMarkers || this.#checkedAt === -Infinity)
       return this.#confirm(sequenceNumber, sentAt, "all")
-    // The check of all definitions is due. It is saved if an earlier one has found no change under the same marker.
+    // The check of all definitions is due. If an earlier one has found no change under the same marker, it is enough
+    // to tell the deriver, by `renew`, that its copy is still current.
     return Effect.flatMap(this.queries.markerOfAll(), (marker) => {
       // A definition may return to an earlier state, so the marker counts only together with the deriver's copy.
       const markerOfDefinitions = `${versionOfCopy} ${marker}`
@@ -162,11 +164,13 @@ export class Follower {
     if ("hasMarkers" in answer) this.hasMarkers = answer.hasMarkers
     if (isInspection(answer)) {
       this.catalog = new Catalog(this.declarations, answer)
+      // The recorded columns may differ, so cached plans are checked again. After a new epoch, none can be trusted.
       if (before?.hasSameEpoch(answer)) this.deriver.checkPlans()
       else this.deriver.forgetPlans()
     }
     const changed = this.#changesByTag(answer.notes ?? [])
     for (const [tag, { rows, xids }] of changed) this.memory.expire(tag, xids, position, rows)
+    // The tags of the definitions that the deriver has found changed or gone since the last answer.
     const outdated = this.deriver.takeOutdated()
     const isRedefined = outdated.some((tag) => this.memory.has(tag))
     for (const tag of outdated) this.memory.expire(tag, [], position)
@@ -187,8 +191,9 @@ export class Follower {
   }
 
   /**
-   * The tags, without conditions, that some change records expire. Records of tables that only other layers declare
-   * concern no entry here.
+   * The tags, without conditions, that some change records expire. A record's `rule` names the `PgCache.table` whose
+   * trigger wrote it, and expires nothing if only other layers declare that. `kept` has the columns that an update has
+   * left unchanged, so that a result which has read only those can stay.
    */
   #changesByTag(records: ReadonlyArray<ChangeRecord>): ReadonlyMap<string, Changed> {
     const changed = new Map<string, Changed>()

@@ -12,6 +12,8 @@
  * 2. Its account is open. If only that of new keys has closed, a key is stored when it comes again.
  * 3. Other calls of its key are running, and may share a load with it.
  * 4. It is its key's trial, which is one call in 200. A hit of that result opens the account again.
+ * 5. Skipping it would do harm. For example, a skipped call may begin a batch of a `RequestResolver` or a DataLoader.
+ *    Nothing records which services that batch reads, so the loads that join it could not be stored (`BatchRisk`).
  *
  * Suppose that a row changes between all reads. After 200 free loads and 64 wasted ones, the account of repeated keys
  * closes. Later the writes stop. Within 200 calls a trial stores the row, the next call hits, and the account opens.
@@ -76,7 +78,7 @@ export class Admission {
     if (keys.hasEarnedLoad(hash)) return new LoadCost(undefined, hash)
     const account = isRepeated ? this.#repeatedKeys : this.#newKeys
     if (isRepeated) this.diagnosis.onRepeat()
-    // An enclosing cached query must learn the rows that this call reads. And an audit is there to check each load.
+    // Rule 5: an enclosing cached query must learn the rows that this call reads, and an audit must check each load.
     const isNeeded = call.outer.length > 0 || cache.auditor !== undefined
     if (account.isOpen || isNeeded || this.#batchRisk.forbidsSkipping(call)) return new LoadCost(account, hash)
     const isBurst = isAwaited || (this.#skipped.get(memoryKey) ?? 0) >= (this.#bursts.isOpen ? 1 : minBurst)
@@ -101,12 +103,15 @@ export class Admission {
     return (this.isShareable ? this.diagnosis.onSkipped(call) : undefined) ?? unprofitable
   }
 
-  /** Counts a load that has ended, other than by an interruption. A failure has no `content`. */
+  /**
+   * Counts a load that has ended, other than by an interruption. A failure has no `content`. `charge` sets the load's
+   * price, and `end` makes that waste unless the result was read: at once for a failure or a private result.
+   */
   onLoaded(call: AnyCall, load: Load, content?: Content): void {
     const { reliesOnConfirmation, loadCost } = call
     this.hasInner ||= load.hasInner
     this.#batchRisk.onLoaded(load)
-    // A load that has returned without any statement says nothing of the query's other keys.
+    // A load that reads no table, as for an empty list of ids, is ignored if any load of the query has sent SQL.
     const isEarlyReturn = load.refusal?.reason === "no_statement"
     if (isEarlyReturn && call.tally.hasShownStatement) return
     if (content !== undefined && !isEarlyReturn) this.#privateLoads = load.isPrivate ? this.#privateLoads + 1 : 0
@@ -123,8 +128,8 @@ export class Admission {
   }
 
   /**
-   * Registers a stored result with its account, which counts it as waste if it expires or is dropped unread. `asOf`
-   * numbers the last query for changes before its load.
+   * Queues a stored result in its account. Each `watch` also checks earlier results there, and counts as waste those
+   * that have expired or were dropped unread. `asOf` numbers the last query for changes before the load.
    */
   onStored({ cache, clock, loadCost }: AnyCall, { expiresAt }: Content, asOf: number): void {
     if (loadCost === undefined) return
@@ -132,8 +137,8 @@ export class Admission {
     this.#lifetime = expiresAt - now
     loadCost.expiresAt = expiresAt
     loadCost.asOf = asOf
-    // Whether memory has dropped all entries since the load. A process often does so soon after its start, which must
-    // not end a warm-up, so new keys are exempt.
+    // With no tags, `isUnchangedSince` is false only if memory has dropped all entries since the load. A process often
+    // does so soon after its start, which must not end a warm-up, so new keys are exempt.
     const isDropped = (one: LoadCost) =>
       one.account !== this.#newKeys && !cache.memory.history.isUnchangedSince(one.asOf, [])
     loadCost.account?.watch(loadCost, (one) => one.expiresAt <= now || isDropped(one))

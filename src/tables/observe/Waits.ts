@@ -7,7 +7,8 @@
  * - Something that is **excused**: a statement of Effect's SQL client, another cached query, or a sleep.
  * - A promise during which a statement on a driver that `PgCache.driver` has wrapped was always under way, apart from
  *   ticks and microtasks.
- * - A request that a **batch**, one run of a `RequestResolver`, answers, if `BatchAnswers.ts` accepts that answer.
+ * - A request that a **batch**, one run of a `RequestResolver`, answers. The services that the batch has read must be
+ *   equal for this load. Another load's batch must also be fully recorded, and not have waited before the request.
  *
  * Any other wait is **unseen**, and the result is cached only if the user names its rows by the option `reads`. Suppose
  * that one promise queries a wrapped pool, and then calls `fetch`. After the pool's answer, the ticks and microtasks
@@ -35,17 +36,17 @@ const maxTicks = 8
 /** A resolver's batch runs with the context of its first caller, and the async context of the caller who fills it. */
 export interface BatchContext {
   readonly context: Context.Context<never>
-  /** Calls a function in its async context. */
+  /** Calls a function with the batch's `AsyncLocalStorage` values, so that they can be compared with a requester's. */
   readonly within: (f: () => string) => string
   /** The readers of those two callers, which are told of the `AsyncLocalStorage` values that the batch reads. */
   readonly readers: ReadonlyArray<Reader | undefined>
 }
 
-/** What records the services that a load reads. */
+/** Records which services and `AsyncLocalStorage` values one load reads, since its result may depend on them. */
 export interface Reader {
   /** Whether the reads from a context are recorded by this reader. */
   sees(context: Context.Context<never>): boolean
-  /** Adds the services that a batch may have read. Gives false if they differ in the requester's context `own`. */
+  /** Counts a batch's reads as this load's. Gives false if they may differ in `own`, the context of its request. */
   join(batch: BatchContext, own: Context.Context<never>): boolean
 }
 
@@ -60,9 +61,12 @@ export class Waits {
   readonly fibers = new Set<AnyFiber>()
   onFiber: ((fiber: AnyFiber) => void) | undefined
   reader: Reader | undefined
-  /** True if it has given up a request, whose batch may then run with the next caller's services. */
+  /**
+   * True if one of its requests was interrupted. That batch may go on with the next caller's services, so other loads
+   * cannot tell from this load's `reader` what it has read.
+   */
   hasLeftBatch = false
-  /** How often a statement, or other excused work, has begun or ended. */
+  /** How often a statement, or other excused work except a sleep, has begun or ended. */
   events = 0
   /** Whether the last of those events was in the present turn of the event loop. */
   isActive = false
@@ -115,10 +119,10 @@ export interface FiberState {
   readonly waits: Waits
   /** How many excused operations it is inside. A fiber that was forked inside one stays excused for ever. */
   excuses: number
-  /** The load's `events` when it last woke. */
+  /** The load's `events` when it last woke. If they are the same when its promise ends, no statement explains that. */
   events: number
   awaitsPromise: boolean
-  /** The sequence number at which that wait began, and whether it is known to be for a resolver's request. */
+  /** When that wait began, by a process-wide counter, and whether it is known to be for a resolver's request. */
   blockedAt: number
   awaitsRequest: boolean
   /** The batch for which it works. */
@@ -170,6 +174,7 @@ export const isApartFromBatches = (waits: Waits): boolean => {
  */
 export const excuse = (fiber: AnyFiber, isIdle = false): (() => void) => {
   const state = fiberStates.get(fiber)
+  // `beganAt` is the batch's first wait. If that is before a requester's `blockedAt`, its answer may be too old.
   if (state?.batch !== undefined && !isIdle) state.batch.beganAt ??= ReadGroups.tick()
   let isOver = false
   const count = (by: 1 | -1) => {
