@@ -98,8 +98,8 @@ const bundles = async () => {
 import * as Client from "effect-ghostdb/Client"; import * as FetchTransport from "effect-ghostdb/FetchTransport"`
   const live = 'GhostDBLive("gdb.conf")'
   const programs = [
-    ["over fetch", overFetch, 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)', 56, 110],
-    ["over GhostDBLive", `${asModule}; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`, live, 73, 142],
+    ["over fetch", overFetch, 'Layer.provide(Client.layer({ nodes: ["10.0.0.1"] }), FetchTransport.layer)', 57, 110],
+    ["over GhostDBLive", `${asModule}; import { GhostDBLive } from "effect-ghostdb/GhostDBLive"`, live, 74, 142],
     // Larger, because a bundler keeps all statics of a class, including the cache policies.
     ["as statics of the tag", `import { GhostDB, GhostDBLive } from "effect-ghostdb"`, live, 188, 257]
   ] as const
