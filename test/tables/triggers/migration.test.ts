@@ -41,7 +41,10 @@ describe.skipIf(!Postgres.isInstalled)("with PostgreSQL", () =>
         Effect.gen(function* () {
           yield* run("create role owner", `grant create on database ${yield* value("current_database()")} to owner`)
           yield* run(`create table orders (id int, note text) ${slowVacuum}`, "alter table orders owner to owner")
-          yield* run("insert into orders select generate_series(1, 30000), repeat('x', 400)", "delete from orders")
+          // Between the two statements, PostgreSQL 12 could begin a mere ANALYZE, which would be as slow.
+          yield* inTransaction(
+            run("insert into orders select generate_series(1, 30000), repeat('x', 400)", "delete from orders")
+          )
           yield* hasSessions("query like 'autovacuum: VACUUM%orders'")
           yield* inTransaction(run("set local role owner", Outbox.migration([ruleOf("orders")])))
           assert.strictEqual(yield* triggers("orders"), 5)
