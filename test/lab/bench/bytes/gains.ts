@@ -12,7 +12,7 @@ export const gains: Readonly<Record<string, number>> = {
   "a shared miss": 0.96,
   "six local hits": 0.9,
   "six shared hits": 0.9,
-  "PgCache: a hit with its own confirmation": 0.88,
+  "PgCache: a hit with its own confirmation": 0.92,
   "PgCache: six hits with one confirmation": 0.88,
   "hit of a record": 0.93,
   "hit of a list": 0.91,
